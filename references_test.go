@@ -195,7 +195,8 @@ func behaviour(a api.AlarmType) string {
 func apiReference(_ *testing.T, p *page) {
 	p.text("# API endpoints and roles",
 		"Every command calls one of these endpoints. A user may send a request if the user's role has each of its effects.\n"+
-			"The roles come from IEC 62351-8. `bumpless site export openapi` prints an OpenAPI 3.1 description of the endpoints\n"+
+			"The roles come from IEC 62351-8. "+
+			"`bumpless site export openapi` prints an OpenAPI 3.1 description of the endpoints\n"+
 			"for users, with their requests, responses and errors.")
 	var rows [][]string
 	for _, e := range api.EffectRules() {

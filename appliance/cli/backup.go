@@ -140,7 +140,7 @@ func (v *localCommands) keygenCommand() *cobra.Command {
 			if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 				return err
 			}
-			return v.Answer("backup", "public_key", public, func() {
+			return v.Answer("public_key", public, func() {
 				v.Screen.Printf("# Keep %s in a safe. Add this with `%sconfig edit`:\nbackup:\n  public_keys: [%s]\n",
 					args[0], v.Prefix, public)
 			})
@@ -204,7 +204,7 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 		if len(names) == 0 {
 			return api.Refusef("not-found", "backup %s has no guest %.80q", b.ID, guest)
 		}
-		return v.Answer("backup", "files", names, func() {
+		return v.Answer("files", names, func() {
 			v.Screen.Printf("%s %s of backup %s\n", map[bool]string{false: "wrote", true: "would write"}[dryRun],
 				api.Count(len(names), "file"), b.ID)
 		})

@@ -64,7 +64,7 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 		return err
 	}
 	m.At = func(host string) (api.Conn, error) { return m.target.at(host) }
-	m.OnStep, m.OnDoctor = output.NewFollower(m.Screen, m.JSON, "commission").Update, m.showFindings
+	m.OnStep, m.OnDoctor = output.NewFollower(m.Screen, m.JSON).Update, m.showFindings
 	if err := m.checkBeforeDrills(ctx); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 		plan.SkipDisruptive("it stops a guest or a server, and --yes was not passed")
 		asks = false
 	}
-	if err := m.Answer("site", "plan", plan, func() { m.showPlan(plan) }); err != nil || m.dryRun {
+	if err := m.Answer("plan", plan, func() { m.showPlan(plan) }); err != nil || m.dryRun {
 		return err
 	}
 	if asks {
@@ -124,7 +124,7 @@ func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
 }
 
 func (m *commissioning) show(kind string, value any, print func()) {
-	m.printErr = cmp.Or(m.printErr, m.Answer("site", kind, value, print))
+	m.printErr = cmp.Or(m.printErr, m.Answer(kind, value, print))
 }
 
 func (m *commissioning) showFindings(r api.DoctorReport) {

@@ -127,7 +127,7 @@ func (v *localCommands) makeDisksOfNewGuests(ctx context.Context, site config.Si
 			return err
 		}
 		r := api.ImageRequest{Definition: string(g.YAML())}
-		if err := commands.Perform(ctx, v.Runner, conn, "disk", api.CreateDisks, r); err != nil {
+		if err := commands.Perform(ctx, v.Runner, conn, api.CreateDisks, r); err != nil {
 			return err
 		}
 	}

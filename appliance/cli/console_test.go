@@ -98,7 +98,8 @@ func TestAnOperatorsHelpIsShort(t *testing.T) {
 	entry := regexp.MustCompile(`(?m)^  [a-z]`)
 	var console strings.Builder
 	commands.Run(t.Context(), new(apitest.Daemon).Mux().As(api.Caller{Role: api.Operator}), &console, []string{"help"})
-	for where, text := range map[string]string{"on the command line": help("help"), "at the console": console.String()} {
+	for where, text := range map[string]string{"on the command line": help("help"),
+		"at the console": console.String()} {
 		n := len(entry.FindAllString(text, -1))
 		if t.Logf("%d commands in an OPERATOR's help %s", n, where); n > 12 || !strings.Contains(text, "config, ") {
 			t.Errorf("help %s = %s; want at most 12 commands, and the names of the others", where, text)

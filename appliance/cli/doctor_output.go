@@ -71,7 +71,7 @@ func (v *localCommands) examineAll(ctx context.Context, conn api.Conn) (worst er
 
 // showReport prints r and returns an error that carries the exit status for its worst finding.
 func (v *localCommands) showReport(r api.DoctorReport) error {
-	if err := v.Answer("doctor", "report", r, func() { PrintReport(v.Screen, r) }); err != nil {
+	if err := v.Answer("report", r, func() { PrintReport(v.Screen, r) }); err != nil {
 		return err
 	}
 	if status := doctorStatus[r.Worst()]; status != commands.Done {

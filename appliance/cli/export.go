@@ -66,7 +66,7 @@ func (p Program) exportCommand(v *localCommands, t *target) *cobra.Command {
 				return err
 			}
 			if v.JSON {
-				return v.Answer("site", "text", text, nil)
+				return v.Answer("text", text, nil)
 			}
 			_, err = io.WriteString(p.Out, text) // the Screen would replace tabs
 			return err

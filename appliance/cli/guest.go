@@ -53,7 +53,7 @@ func (v *localCommands) printNotes(m importer.Imported) error {
 	if len(m.Notes) == 0 {
 		return nil
 	}
-	return v.Answer("guest", "notes", m.Notes, func() {
+	return v.Answer("notes", m.Notes, func() {
 		for _, n := range m.Notes {
 			v.Screen.Printf("%s: %s\n", m.Guest.Name, n)
 		}
@@ -92,7 +92,7 @@ func (f importFlags) readAll(t *target, site config.Site, paths []string) ([]imp
 // printDefinition prints the definition that a guest would get.
 func (v *localCommands) printDefinition(g config.Guest) error {
 	d := api.GuestDefinition{Guest: g.Name, Text: string(g.YAML())}
-	return v.Answer("guest", "definition", d, func() { v.Screen.Printf("---\n%s\n", d.Text) })
+	return v.Answer("definition", d, func() { v.Screen.Printf("---\n%s\n", d.Text) })
 }
 
 func (v *localCommands) editGuestCommand() *cobra.Command {
@@ -124,7 +124,7 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 				return err
 			}
 			if text == was.Text {
-				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() {
+				return v.Answer("accepted", api.Accepted{Text: "nothing was changed"}, func() {
 					v.Screen.Printf("nothing was changed\n")
 				})
 			}
@@ -138,7 +138,7 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 			if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 				return err
 			}
-			if err := commands.Submit(c.Context(), v.Runner, "guest", api.EditGuest, r); err != nil {
+			if err := commands.Submit(c.Context(), v.Runner, api.EditGuest, r); err != nil {
 				return err
 			}
 			if len(args) == 1 {

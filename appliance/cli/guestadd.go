@@ -92,7 +92,7 @@ func (v *localCommands) awaitProtection(ctx context.Context, guests []importer.I
 	if err != nil || len(groups) == 0 {
 		return err
 	}
-	return v.Answer("guest", "groups", groups, func() {
+	return v.Answer("groups", groups, func() {
 		for _, g := range groups {
 			v.Screen.Printf("%s\n", g)
 		}
@@ -105,6 +105,6 @@ func (v *localCommands) adder() (guestadd.Adder, error) {
 	return guestadd.Adder{
 		Conn:       conn,
 		OnProgress: v.Progress(),
-		OnAccepted: func(a api.Accepted) error { return v.ShowAccepted("guest", a) },
+		OnAccepted: v.ShowAccepted,
 	}, err
 }

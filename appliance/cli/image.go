@@ -32,7 +32,7 @@ func (v *localCommands) uploadCommand() *cobra.Command {
 				return err
 			}
 			if dryRun {
-				return v.Answer("disk", "accepted", api.Accepted{Text: "would add image " + i.Name}, func() {
+				return v.Answer("accepted", api.Accepted{Text: "would add image " + i.Name}, func() {
 					v.Screen.Printf("would add image %s, %s, SHA-256 %s\n", i.Name, api.Size(i.Bytes), i.SHA256)
 				})
 			}
@@ -43,7 +43,7 @@ func (v *localCommands) uploadCommand() *cobra.Command {
 			if err := a.SendImage(c.Context(), i, args[0]); err != nil {
 				return err
 			}
-			return commands.Perform(c.Context(), v.Runner, a.Conn, "disk", api.CopyImage, api.ImageRequest{Image: i.Name})
+			return commands.Perform(c.Context(), v.Runner, a.Conn, api.CopyImage, api.ImageRequest{Image: i.Name})
 		},
 	}
 	c.Flags().StringVar(&name, "name", "", "name of the image; default: the file name without its extension")

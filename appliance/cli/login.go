@@ -54,7 +54,7 @@ func (p Program) loginCommand(v *localCommands, t *target) *cobra.Command {
 			}
 			own, _ := profile.Certificate() // LogIn has checked it
 			name, role := own.Leaf.Subject.CommonName, pki.RoleOf(own.Leaf)
-			return v.Answer("user", "login", map[string]string{"site": profile.Site, "name": name, "role": role}, func() {
+			return v.Answer("login", map[string]string{"site": profile.Site, "name": name, "role": role}, func() {
 				v.Screen.Printf("logged in at the site %s as %s (%s)\n", profile.Site, name, role)
 			})
 		},
@@ -145,12 +145,13 @@ func (v *localCommands) logoutCommand(t *target) *cobra.Command {
 			}
 			site := cmp.Or(t.profileName(), folder.Current())
 			if site == "" {
-				return commands.Misuse("user logout: there is no current site; pass --profile with one of %v", folder.Sites())
+				return commands.Misuse("user logout: there is no current site; pass --profile with one of %v",
+					folder.Sites())
 			}
 			if err := folder.Remove(site); err != nil {
 				return err
 			}
-			return v.Answer("user", "login", map[string]string{"site": site}, func() {
+			return v.Answer("login", map[string]string{"site": site}, func() {
 				v.Screen.Printf("logged out of the site %s\n", site)
 			})
 		},

@@ -46,14 +46,14 @@ func (v *localCommands) pkiCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s\n", file) })
+			return v.Answer("certificate", file, func() { v.Screen.Printf("made %s\n", file) })
 		},
 	})
 }
 
 // made prints the path of a new certificate, which has its key beside it.
 func (v *localCommands) made(file string) error {
-	return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
+	return v.Answer("certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
 }
 
 // issueOffline issues a certificate and its key from the offline CA in dir.
@@ -181,7 +181,7 @@ func (v *localCommands) revokeRelay(dir, what string) error {
 
 // revocations prints the path of the new revocation list and where to install it.
 func (v *localCommands) revocations(file string) error {
-	return v.Answer("pki", "revocations", file, func() {
+	return v.Answer("revocations", file, func() {
 		v.Screen.Printf("made %s: copy it beside ca.crt of the other relay, which reads it within seconds\n", file)
 	})
 }

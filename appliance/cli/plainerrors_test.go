@@ -17,7 +17,8 @@ func TestALostConnectionIsReportedInPlainWords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })}
+	hangUp := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	server := http.Server{Handler: http.HandlerFunc(hangUp)}
 	go func() { _ = server.Serve(l) }()
 	defer server.Close()
 	goText := regexp.MustCompile(`EOF|Post "|(read|write|dial) unix|context `)
@@ -25,7 +26,8 @@ func TestALostConnectionIsReportedInPlainWords(t *testing.T) {
 		"guest move main1 host-b", "host show", "host resume host-a", "balance"} {
 		var out strings.Builder
 		status := Program{Out: &out, Err: &out}.Main(t.Context(), append(strings.Fields(line), "--socket", socket))
-		if status == commands.Done || goText.MatchString(out.String()) || !strings.Contains(out.String(), "connection") {
+		if status == commands.Done || goText.MatchString(out.String()) ||
+			!strings.Contains(out.String(), "connection") {
 			t.Errorf("%s = %d, %q; want a lost connection, in plain words", line, status, &out)
 		}
 	}

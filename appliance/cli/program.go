@@ -66,7 +66,7 @@ func (p Program) Main(ctx context.Context, args []string) int {
 		p.commands(v, t)...)
 	errs := screenOn(p.Err)
 	if err := t.addFlags(root); err != nil {
-		return v.Report("bumpless", err, errs)
+		return v.Report(err, errs)
 	}
 	return v.Execute(ctx, root, args, errs)
 }
@@ -129,7 +129,7 @@ func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {
 				"failover_delay":   period,
 				"failover_delay_s": p.FailoverDelayS(site),
 			}
-			return v.Answer("config", "check", checked, func() {
+			return v.Answer("check", checked, func() {
 				v.Screen.Printf("%s: site %s, %s, %s\n%s\n", t.source(), site.Site, api.Count(len(site.Hosts), "host"),
 					api.Count(len(site.Guests), "guest"), period)
 				for _, w := range notes {
@@ -165,7 +165,7 @@ func (p Program) versionCommand(v *localCommands) *cobra.Command {
 		Short: "print the version of this program",
 		Args:  commands.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return v.Answer("version", "release", p.Version, func() { v.Screen.Printf("bumpless %s\n", p.Version) })
+			return v.Answer("release", p.Version, func() { v.Screen.Printf("bumpless %s\n", p.Version) })
 		},
 	}
 }

@@ -312,7 +312,8 @@ func TestCheckPrintsDelayOrError(t *testing.T) {
 		!strings.Contains(out, "failover delay 10s") {
 		t.Errorf("check = %d %q %q; want the failover delay", status, out, errs)
 	}
-	if out, _, _ := i.enter("config check --json --site $D/site.yaml"); !strings.Contains(out, `"failover_delay_s":10.01`) {
+	if out, _, _ := i.enter("config check --json --site $D/site.yaml"); !strings.Contains(out,
+		`"failover_delay_s":10.01`) {
 		t.Errorf("config check --json = %q; want the failover delay as a number", out)
 	}
 	i.write("version: 1\n" +
@@ -424,12 +425,8 @@ func TestVersionAndTopics(t *testing.T) {
 	}
 }
 
-// Every JSON kind that the program prints must appear in `help json` and in the comment of package commands.
+// Every JSON kind that the program prints must appear in `help json`.
 func TestEveryJSONKindIsDocumented(t *testing.T) {
-	comment, err := os.ReadFile("commands/doc.go")
-	if err != nil {
-		t.Fatal(err)
-	}
 	help := output.Topics["json"]()
 	sources, err := filepath.Glob("*.go")
 	if err != nil {
@@ -451,13 +448,10 @@ func TestEveryJSONKindIsDocumented(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`(?:\.Answer|\.Emit)\([a-z."]+, "([a-z]+)"`).FindAllStringSubmatch(string(text), -1) {
+		for _, m := range regexp.MustCompile(`(?:\.Answer\(|\.Emit\(|shows\(api\.\w+, )"([a-z_]+)"`).FindAllStringSubmatch(string(text), -1) {
 			found++
 			if !regexp.MustCompile(`\b` + m[1] + `\b`).MatchString(help) {
 				t.Errorf("help json does not name the kind %s of %s", m[1], path)
-			}
-			if !regexp.MustCompile(`(?m)^//\t` + m[1] + ` `).Match(comment) {
-				t.Errorf("doc.go does not name the kind %s of %s", m[1], path)
 			}
 		}
 	}

@@ -153,7 +153,7 @@ func (v *localCommands) relayStatusCommand(r *relayFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.Answer("relay", "relay", s, func() { output.PrintRelay(v.Screen, s) })
+			return v.Answer("relay", s, func() { output.PrintRelay(v.Screen, s) })
 		},
 	}
 }
@@ -175,7 +175,7 @@ func (v *localCommands) relayRulesCommand(r *relayFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.Answer("relay", "rules", text, func() { v.Screen.Print(text) })
+			return v.Answer("rules", text, func() { v.Screen.Print(text) })
 		},
 	}
 	c.Flags().BoolVar(&remove, "remove", false,

@@ -58,7 +58,7 @@ func (v *localCommands) serveScreen(ctx context.Context, r api.GuestNameRequest,
 		return fmt.Errorf("screen: %w; pass another address with --listen", err)
 	}
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	if err := v.Answer("guest", "address", l.Addr().String(), func() {
+	if err := v.Answer("address", l.Addr().String(), func() {
 		v.Screen.Printf("the screen of guest %s is at %s, for a VNC viewer; Ctrl-C ends it\n", r.Guest, l.Addr())
 	}); err != nil {
 		return err

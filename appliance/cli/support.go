@@ -38,7 +38,7 @@ func (p Program) supportCommand(v *localCommands, t *target) *cobra.Command {
 				return err
 			}
 			saved := map[string]any{"file": path, "bytes": size, "problems": problems}
-			return v.Answer("site", "bundle", saved, func() {
+			return v.Answer("bundle", saved, func() {
 				for _, problem := range problems {
 					v.Screen.Printf("note: %s\n", problem)
 				}

@@ -30,14 +30,14 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			run.Force, run.Downgrade = force, downgrade
 			site := run.Survey(c.Context())
 			if len(args) == 0 {
-				return v.Answer("site", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
+				return v.Answer("hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
 			}
 			if dryRun {
 				if err := run.CheckPartners(c.Context(), site); err != nil {
 					return err
 				}
 				step := update.Next(site)
-				return v.Answer("site", "step", step, func() {
+				return v.Answer("step", step, func() {
 					PrintVersions(v.Screen, site)
 					v.Screen.Printf("next: %s\n", step)
 				})
@@ -48,7 +48,7 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			} else if err != nil {
 				return err
 			}
-			return v.Answer("site", "updated", run.Version, func() {
+			return v.Answer("updated", run.Version, func() {
 				v.Screen.Printf("every host runs version %s\n", run.Version)
 			})
 		},
@@ -75,7 +75,7 @@ func (t *target) update(v *localCommands, args []string, again bool) (*update.Ru
 		StepTimeout: update.DefaultStepTimeout,
 		OnStep: func(step update.Step) {
 			// the final result reports the outcome
-			_ = v.Answer("site", "step", step, func() { v.Screen.Printf("%s\n", step) })
+			_ = v.Answer("step", step, func() { v.Screen.Printf("%s\n", step) })
 		},
 	}
 	for _, h := range site.Hosts {

@@ -48,7 +48,7 @@ func (p Program) userCommand(v *localCommands, t *target) *cobra.Command {
 			if r.Password, err = p.password(c.Context(), file, terminal.NewPassword...); err != nil {
 				return err
 			}
-			return commands.Submit(c.Context(), v.Runner, "user", api.AddUser, r)
+			return commands.Submit(c.Context(), v.Runner, api.AddUser, r)
 		},
 	}
 	add.Flags().BoolVar(&r.Force, "force", false, "allow a first account that is not an ENGINEER")
@@ -117,5 +117,5 @@ func (p Program) changePassword(
 			accepted.Text += "; this machine is logged in again"
 		}
 	}
-	return v.ShowAccepted("user", accepted)
+	return v.ShowAccepted(accepted)
 }

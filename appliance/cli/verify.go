@@ -102,7 +102,7 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 			return err
 		}
 	}
-	if err := v.Answer("history", "report", report, func() { output.PrintEvidence(v.Screen, report) }); err != nil {
+	if err := v.Answer("report", report, func() { output.PrintEvidence(v.Screen, report) }); err != nil {
 		return err
 	}
 	if !report.Sound() {

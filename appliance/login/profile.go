@@ -92,7 +92,8 @@ func (f Folder) CAs(site string) (pki.Trust, error) { return pki.LoadTrust(f.dir
 // Load returns the profile of a site.
 func (f Folder) Load(site string) (*Profile, error) {
 	if !slices.Contains(f.Sites(), site) {
-		return nil, fmt.Errorf("you are not logged in at the site %.60q, only at %v: run `bumpless user login HOST`", site,
+		return nil, fmt.Errorf("you are not logged in at the site %.60q, only at %v: "+
+			"run `bumpless user login HOST`", site,
 			f.Sites())
 	}
 	dir := f.dir(site)

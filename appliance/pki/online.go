@@ -307,7 +307,8 @@ func CheckLogin(c *x509.Certificate, site config.Site) error {
 		return nil
 	}
 	if account, known := site.User(c.Subject.CommonName); !known || AccountMark(account) != c.Subject.Organization[0] {
-		return fmt.Errorf("the account %s was removed, or its password or role has changed: run `bumpless user login` again",
+		return fmt.Errorf("the account %s was removed, or its password or role has changed: "+
+			"run `bumpless user login` again",
 			c.Subject.CommonName)
 	}
 	return nil

@@ -51,8 +51,8 @@ func (r *release) interfaces(ctx context.Context) error {
 	return err
 }
 
-// exampleICD returns the SCL file of the first host of the example site. `bumpless site export icd` needs a running site, so
-// exampleICD makes the part of the view that decides the model's structure.
+// exampleICD returns the SCL file of the first host of the example site. `bumpless site export icd` needs a running
+// site, so exampleICD makes the part of the view that decides the model's structure.
 func exampleICD(root, version string) (string, error) {
 	site, err := config.Load(filepath.Join(root, "appliance/config/example.yaml"))
 	if err != nil {

@@ -67,7 +67,8 @@ func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 
 func TestExplainUnknownGuestAndFollower(t *testing.T) {
 	b := newBench(t, site(t), "a")
-	if _, err := b.agent.Explain(0, "missing"); err == nil || !strings.Contains(err.Error(), "see `bumpless guest list`") {
+	if _, err := b.agent.Explain(0, "missing"); err == nil ||
+		!strings.Contains(err.Error(), "see `bumpless guest list`") {
 		t.Errorf("Explain(missing) = %v; want a hint to `bumpless guest list`", err)
 	}
 	b.step(1*s, StateChanged{State: b.state})

@@ -113,7 +113,8 @@ func (t Timing) CoversStop(budgetMs int) error {
 		return nil
 	}
 	most := budgetMs - int((need-t.Lease+time.Millisecond-1)/time.Millisecond)
-	return fmt.Errorf("a budget of %d ms is too long for timing.lease_ms (%v), which must cover the entire switchover: "+
+	return fmt.Errorf("a budget of %d ms is too long for timing.lease_ms (%v), "+
+		"which must cover the entire switchover: "+
 		"set timing.lease_ms to %d, or budget_ms to at most %d",
 		budgetMs, t.Lease, need/time.Millisecond, most)
 }

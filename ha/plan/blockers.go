@@ -92,7 +92,8 @@ var guestRules = []rule{
 	{"host-device", func(p pair) bool { return p.runs() && p.g.Tied }, func(p pair) Reason {
 		return Reason{
 			Text: "it uses a device of host " + p.g.Owner + ", so it cannot move while it runs",
-			Help: fmt.Sprintf("run `bumpless guest stop %s`, then `bumpless guest start %s` once that host is out of service",
+			Help: fmt.Sprintf("run `bumpless guest stop %s`, "+
+				"then `bumpless guest start %s` once that host is out of service",
 				p.g.Name, p.g.Name),
 		}
 	}},
@@ -142,8 +143,9 @@ var hostRules = []rule{
 	}, pair.diskElsewhere},
 	{"disk-elsewhere", pair.replicaDiffers, func(p pair) Reason {
 		return Reason{
-			Text:        p.g.ReplicaFlaw,
-			Help:        fmt.Sprintf("if the replica is sound, run `bumpless guest move %s %s --force`", p.g.Name, p.h.Name),
+			Text: p.g.ReplicaFlaw,
+			Help: fmt.Sprintf("if the replica is sound, run `bumpless guest move %s %s --force`", p.g.Name,
+				p.h.Name),
 			Overridable: true,
 		}
 	}},

@@ -48,7 +48,8 @@ func TestIfLost(t *testing.T) {
 			"1 of 3 voting hosts would be left, which is no quorum; main2 stops, but its partner main1 is able to " +
 				"trip; scada stays down, because the site has no quorum"},
 		{"the partner is silent", reference(func(f *Facts) { f.guest("main2").Unable = "silent" }), "a", "partner",
-			"main1 stays down, because it is pinned, so it starts elsewhere only after `bumpless host confirm-off a`, " +
+			"main1 stays down, because it is pinned, " +
+				"so it starts elsewhere only after `bumpless host confirm-off a`, " +
 				"and its partner main2 is not able to trip (silent)"},
 		{"the partners share the host", reference(joined(CauseDrain), func(f *Facts) {
 			f.guest("main1").Failover, f.guest("main2").Failover = "auto", "auto"

@@ -27,7 +27,7 @@ func (a Advice) Lines() (list []string) {
 		add("host %s: %s", h.Host, h.text())
 	}
 	if len(a.Proposals) == 0 && a.Measuring {
-		add("a guest has just moved, and the load is being measured again; no other guest moves for load until then")
+		add("a move has just ended, and the load is being measured again; no guest moves for load until then")
 	} else if len(a.Proposals) == 0 {
 		add("no guest needs to move now")
 	}

@@ -261,7 +261,8 @@ func (s *State) handleAlarms(c HandleAlarms, by Requester) *Refusal {
 	for _, a := range c.Alarms {
 		r := s.Alarm(a.Key)
 		if r.Latch.Index > a.LatchIndex {
-			return refuse(Stale, "alarm %s has just occurred again: check `bumpless alarm list`, then repeat the request",
+			return refuse(Stale,
+				"alarm %s has just occurred again: check `bumpless alarm list`, then repeat the request",
 				a.Key)
 		}
 		handling := Handling{By: ClipTo(MaxName, by.Name), AtMs: by.AtMs, Reason: c.Reason, Occurrence: a.Occurrence}

@@ -45,7 +45,8 @@ func (s *State) cancelDrain(c Cancel, by Requester) *Refusal {
 	case !ok:
 		return UnknownHost(c.Host)
 	case h.Service == plan.Maintenance:
-		return refuse(TooLate, "the drain of host %s has finished: `bumpless host resume %[1]s` returns it to service", c.Host)
+		return refuse(TooLate,
+			"the drain of host %s has finished: `bumpless host resume %[1]s` returns it to service", c.Host)
 	case h.Service != plan.Draining && !h.Prepared:
 		return refuse(NotFound, "host %s is not being drained; `bumpless operation cancel GUEST` cancels the move of a guest",
 			c.Host)

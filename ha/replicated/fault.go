@@ -29,7 +29,8 @@ var faultKinds = map[FaultKind]struct {
 	FaultWatchdog: {EventGuestWatchdog, "has let its watchdog expire", ""},
 	FaultHung:     {EventGuestHung, "has hung and will be restarted", plan.CauseHang},
 	FaultPanic:    {EventGuestPanicked, "has panicked and will be restarted", plan.CausePanic},
-	FaultLease:    {EventGuestKilled, "was killed, because the host had lost contact with the leader", plan.CauseLeaseLost},
+	FaultLease: {EventGuestKilled, "was killed, because the host had lost contact with the leader",
+		plan.CauseLeaseLost},
 }
 
 // Fatal reports whether the host ends an instance with this fault.

@@ -218,7 +218,8 @@ func (s *State) setFirmware(c SetFirmware, by Requester) *Refusal {
 		return refuse(NotAllowed, "%s has the role %s: replacing the firmware state of guest %s needs the role %s",
 			by.Name, by.Role, c.Guest, roleMayForce)
 	case g.WantRunning || len(g.MayRun) > 0:
-		return refuse(MayStillRun, "guest %s runs, or may still run: run `bumpless guest stop %s` first", c.Guest, c.Guest)
+		return refuse(MayStillRun, "guest %s runs, or may still run: run `bumpless guest stop %s` first", c.Guest,
+			c.Guest)
 	}
 	if refusal := c.check(c.Guest); refusal != nil {
 		return refusal

@@ -24,7 +24,7 @@ func (v *Runner) listAlarmsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.Answer("alarm", "alarms", list.Alarms, func() { output.PrintAlarms(v.Screen, list) })
+			return v.Answer("alarms", list.Alarms, func() { output.PrintAlarms(v.Screen, list) })
 		},
 	}
 	c.Flags().BoolVar(&r.All, "all", false, "also list the hidden and the shelved alarms")
@@ -52,7 +52,8 @@ func (v *Runner) shelveCommand() *cobra.Command {
 		"how long to shelve the alarm: a `duration` such as 30m or 8h, at most 168h")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if r.ForMs = limit.Milliseconds(); r.ForMs <= 0 || r.Reason == "" {
-			return Misuse("alarm shelve: pass a time limit and a reason, as in `%salarm shelve ID --for 8h --reason TEXT`",
+			return Misuse("alarm shelve: pass a time limit and a reason, "+
+				"as in `%salarm shelve ID --for 8h --reason TEXT`",
 				v.Prefix)
 		}
 		return nil
@@ -84,7 +85,7 @@ func (v *Runner) handleAlarmCommand(
 			}
 			args = append(args, "", "")
 			r.ID, r.Subject = api.AlarmID(args[0]), args[1]
-			return Submit(c.Context(), v, "alarm", e, *r)
+			return Submit(c.Context(), v, e, *r)
 		},
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "", "reason for the history: a `text` of at most 200 bytes")
@@ -123,7 +124,7 @@ func (v *Runner) check(ctx context.Context) error {
 		return err
 	})
 	result := output.CheckOf(s, err)
-	if err := v.Answer("status", "check", result, func() { v.Screen.Printf("%s\n", result) }); err != nil {
+	if err := v.Answer("check", result, func() { v.Screen.Printf("%s\n", result) }); err != nil {
 		return &Ended{output.CheckUnknown}
 	}
 	if result.ExitStatus != output.CheckOK {

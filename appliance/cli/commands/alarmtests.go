@@ -38,19 +38,17 @@ func (v *Runner) testAlarms(ctx context.Context, r api.AlarmTestRequest) error {
 	if !v.JSON && !r.DryRun {
 		v.Screen.Printf("raising a test alarm on every channel; each alarm contact drops for 3 s\n")
 	}
-	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
-		result, err := api.TestAlarms.Call(ctx, b, r)
-		if err != nil {
-			return err
-		}
-		if err := v.Answer("alarm", "test", result, func() { v.printAlarmTest(result, r.DryRun) }); err != nil {
-			return err
-		}
-		if slices.ContainsFunc(result.Channels, func(c api.Channel) bool { return c.State.Bad() }) {
-			return &Ended{Failed}
-		}
-		return nil
-	})
+	result, err := Get(ctx, v, api.TestAlarms, r)
+	if err != nil {
+		return err
+	}
+	if err := v.Answer("test", result, func() { v.printAlarmTest(result, r.DryRun) }); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(result.Channels, func(c api.Channel) bool { return c.State.Bad() }) {
+		return &Ended{Failed}
+	}
+	return nil
 }
 
 func (v *Runner) printAlarmTest(result api.AlarmTestResult, dryRun bool) {

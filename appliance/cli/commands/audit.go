@@ -45,7 +45,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 			}
 			list, err := api.SearchSiteTrail(c.Context(), conn, r)
 			if err == nil {
-				err = v.Answer("history", "audit", list, func() { output.PrintAudit(v.Screen, list) })
+				err = v.Answer("audit", list, func() { output.PrintAudit(v.Screen, list) })
 			}
 			if err == nil && !list.Verified {
 				return &Ended{Status: Failed}

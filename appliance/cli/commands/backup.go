@@ -41,21 +41,21 @@ func (v *Runner) newBackupRequest(c *cobra.Command, route *api.Route, files Back
 }
 
 // perform begins the operation, and prints its progress.
-func (r *backupRequest) perform(ctx context.Context, command string, w api.Work[api.BackupRequest]) error {
+func (r *backupRequest) perform(ctx context.Context, w api.Work[api.BackupRequest]) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	b, err := r.open(ctx, &r.BackupRequest)
 	if err != nil {
 		return err
 	}
-	if err = Perform(ctx, r.v, b, command, w, r.BackupRequest); err != nil && ctx.Err() != nil && r.Lent != "" {
+	if err = Perform(ctx, r.v, b, w, r.BackupRequest); err != nil && ctx.Err() != nil && r.Lent != "" {
 		return fmt.Errorf("%w\nthe operation fails if it still needs the directory of --dir", err)
 	}
 	return err
 }
 
 // list prints the copies. It also prints those that it has received before an error.
-func (r *backupRequest) list(ctx context.Context, command string) error {
+func (r *backupRequest) list(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	b, err := r.open(ctx, &r.BackupRequest)
@@ -73,7 +73,7 @@ func (r *backupRequest) list(ctx context.Context, command string) error {
 		return api.Refusef("not-found",
 			"there is no copy of a guest named %.80q: see `%sbackup list`", r.Guest, v.Prefix)
 	}
-	return cmp.Or(err, v.Answer(command, "copies", list, func() {
+	return cmp.Or(err, v.Answer("copies", list, func() {
 		if len(list) == 0 {
 			v.Screen.Printf("there is no backup: `%sbackup create` writes one\n", v.Prefix)
 		} else if output.PrintCopies(v.Screen, list); r.Guest != "" {
@@ -92,7 +92,7 @@ func (v *Runner) BackupCommand(files BackupFiles) *cobra.Command {
 	}
 	list := &cobra.Command{Use: "list", Short: "list the local backups and those of the site", Args: NoArgs}
 	r := v.newBackupRequest(list, api.ListCopies.Route, files)
-	list.RunE = func(c *cobra.Command, _ []string) error { return r.list(c.Context(), "backup") }
+	list.RunE = func(c *cobra.Command, _ []string) error { return r.list(c.Context()) }
 	c.AddCommand(v.createBackupCommand(files), list, v.verifyBackupCommand(files), v.deleteBackupCommand(files),
 		v.backupLoginsCommand())
 	return c
@@ -112,7 +112,7 @@ func (v *Runner) createBackupCommand(files BackupFiles) *cobra.Command {
 	c.Flags().BoolVar(&r.Force, "force", false, "read a guest"+forceUsage)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		r.Guest = strings.Join(args, "")
-		return r.perform(c.Context(), "backup", api.CreateBackup)
+		return r.perform(c.Context(), api.CreateBackup)
 	}
 	return c
 }
@@ -129,7 +129,7 @@ func (v *Runner) verifyBackupCommand(files BackupFiles) *cobra.Command {
 	r := v.newBackupRequest(c, api.VerifyBackup.Route, files)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		r.Copy = api.NewCopyName(args...)
-		return r.perform(c.Context(), "backup", api.VerifyBackup)
+		return r.perform(c.Context(), api.VerifyBackup)
 	}
 	return c
 }
@@ -142,7 +142,7 @@ func (v *Runner) deleteBackupCommand(files BackupFiles) *cobra.Command {
 		if _, id := r.Copy.Split(); id == "" {
 			return Misuse("backup delete: name one backup, such as local:3; see `%sbackup list`", v.Prefix)
 		}
-		return r.perform(c.Context(), "backup", api.DeleteBackup)
+		return r.perform(c.Context(), api.DeleteBackup)
 	}
 	return c
 }
@@ -186,9 +186,9 @@ func (v *Runner) RestoreCommand(files BackupFiles) *cobra.Command {
 		}
 		r.Copy, r.GraceMs = api.NewCopyName(args...), int(grace.Milliseconds())
 		if !r.All && r.Copy == "" {
-			return r.list(c.Context(), "restore")
+			return r.list(c.Context())
 		}
-		return r.perform(c.Context(), "restore", api.Restore)
+		return r.perform(c.Context(), api.Restore)
 	}
 	return c
 }
@@ -212,7 +212,7 @@ func (v *Runner) backupLoginsCommand() *cobra.Command {
 					}
 					list = append(list, login)
 				}
-				return v.Answer("backup", "logins", list, func() {
+				return v.Answer("logins", list, func() {
 					for _, l := range list {
 						v.Screen.Printf("restrict %s %s\n", l.Key, l.Host)
 					}

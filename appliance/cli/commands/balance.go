@@ -18,7 +18,8 @@ func (v *Runner) balanceCommand() *cobra.Command {
 		Short: "move guests to even out the load; --dry-run shows which, and why",
 		Args:  NoArgs,
 		Long: "It shows each server's health and load, and takes the steps that `automation` in the configuration\n" +
-			"leaves to an operator (`advise`), one at a time. Each is an ordinary `guest move`, or a `host drain` of a\n" +
+			"leaves to an operator (`advise`), one at a time. Each is an ordinary `guest move`, " +
+			"or a `host drain` of a\n" +
 			"server that is not needed. A guest moves at most once. After a move, the leader measures the load\n" +
 			"again before it proposes another move for load, so repeat the command later.",
 		RunE: func(c *cobra.Command, _ []string) error { return v.balance(c.Context(), dryRun) },
@@ -36,7 +37,7 @@ func (v *Runner) balance(ctx context.Context, dryRun bool) error {
 		if err != nil {
 			return err
 		}
-		err = v.Answer("balance", "advice", a, func() {
+		err = v.Answer("advice", a, func() {
 			for _, line := range a.Text {
 				if !slices.Contains(shown, line) {
 					v.Screen.Printf("%s\n", line)
@@ -49,16 +50,17 @@ func (v *Runner) balance(ctx context.Context, dryRun bool) error {
 		case err != nil || dryRun:
 			return err
 		case a.WithoutLeader:
-			return api.Refusef("no-leader", "the leader does not answer, so no guest is moved: see `%sstatus`", v.Prefix)
+			return api.Refusef("no-leader", "the leader does not answer, so no guest is moved: see `%sstatus`",
+				v.Prefix)
 		case i < 0:
 			return nil
 		}
 		p := a.Proposals[i]
 		reason := replicated.Clip(p.Reason)
 		if p.Guest == "" {
-			return Submit(ctx, v, "balance", api.Drain, api.HostRequest{Host: p.From, Reason: reason})
+			return Submit(ctx, v, api.Drain, api.HostRequest{Host: p.From, Reason: reason})
 		}
-		if err := Submit(ctx, v, "balance", api.Move, api.MoveRequest{Guest: p.Guest, To: p.To, Reason: reason}); err != nil {
+		if err := Submit(ctx, v, api.Move, api.MoveRequest{Guest: p.Guest, To: p.To, Reason: reason}); err != nil {
 			return err
 		}
 		moved = append(moved, p.Guest)

@@ -50,7 +50,8 @@ func TestALineBecomesARequest(t *testing.T) {
 		{"alarm ack --all", `alarm/acknowledge {"all":true}`},
 		{"alarm ack guest.restarted main1 --dry-run",
 			`alarm/acknowledge {"id":"guest.restarted","subject":"main1","dry_run":true}`},
-		{"alarm shelve lan.lost --for 2s --reason switch", `alarm/shelve {"id":"lan.lost","for_ms":2000,"reason":"switch"}`},
+		{"alarm shelve lan.lost --for 2s --reason switch",
+			`alarm/shelve {"id":"lan.lost","for_ms":2000,"reason":"switch"}`},
 		{"alarm unshelve lan.lost", `alarm/unshelve {"id":"lan.lost"}`},
 		{"balance --dry-run", `advise {}`},
 		{"guest show main1", `streams {"guest":"main1"}`},
@@ -65,7 +66,8 @@ func TestALineBecomesARequest(t *testing.T) {
 }
 
 func TestADryRunIsNotFollowed(t *testing.T) {
-	for _, line := range []string{"guest move main1 host-b --dry-run", "host drain host-a --dry-run", "host resume host-a"} {
+	for _, line := range []string{"guest move main1 host-b --dry-run", "host drain host-a --dry-run",
+		"host resume host-a"} {
 		f := &apitest.Daemon{Plays: apitest.Drained()}
 		enterLine(f, strings.Fields(line)...)
 		for _, asked := range f.Asked {
@@ -117,7 +119,8 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 	const isFlag = "is a flag, not a value"
 	for _, c := range []struct{ line, want string }{
 		{"host drain host-a --reason --dry-run --no-wait",
-			`invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; see `bumpless help host drain`"},
+			`invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; " +
+				"see `bumpless help host drain`"},
 		{"host drain host-a --reason=--dry-run", isFlag},
 		{"host drain host-a --reason -n", isFlag},
 		{"host drain host-a --reason –-dry-run", isFlag},
@@ -140,7 +143,8 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 	}
 	for _, reason := range []string{"--dry-run was fine", "-5 degrees", "-", ""} {
 		f := &apitest.Daemon{}
-		if _, errs, status := enterLine(f, "host", "resume", "host-a", "--reason", reason, "--json", "--json"); status != Done {
+		if _, errs, status := enterLine(f, "host", "resume", "host-a", "--reason", reason, "--json",
+			"--json"); status != Done {
 			t.Errorf("reason %q = %d, %q; want it accepted", reason, status, errs)
 		}
 	}
@@ -185,7 +189,8 @@ func TestExitStatus(t *testing.T) {
 		{"drain that would not end", "host drain host-a --dry-run", &apitest.Daemon{Stays: 1}, Refused},
 		{"drain that would end", "host drain host-a --dry-run", &apitest.Daemon{}, Done},
 		{"drain without waiting", "host drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
-		{"move refused by its gateway", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}, Refused},
+		{"move refused by its gateway", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()},
+			Refused},
 		{"move rolled back", "guest move main1 host-b", &apitest.Daemon{Plays: rolledBack}, Failed},
 		{"progress cut off", "guest move main1 host-b", &apitest.Daemon{}, Failed},
 	} {

@@ -73,7 +73,7 @@ func (v *Runner) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(c
 		return err
 	}
 	if len(result.Changes) == 0 {
-		return v.Answer("config", "result", result, func() {
+		return v.Answer("result", result, func() {
 			v.Screen.Printf("no change; revision %d is in force\n", result.Revision)
 		})
 	}
@@ -86,7 +86,7 @@ func (v *Runner) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(c
 		}
 	}
 	if f.DryRun {
-		return v.Answer("config", "result", result, func() {
+		return v.Answer("result", result, func() {
 			v.Screen.Printf("dry run; revision %d stays in force\n", result.Revision)
 		})
 	}
@@ -108,7 +108,7 @@ func (v *Runner) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(c
 	if err := submit(f.ConfigOptions); err != nil {
 		return err
 	}
-	return v.Answer("config", "result", result, func() {
+	return v.Answer("result", result, func() {
 		v.Screen.Printf("revision %d is in force\n", result.Revision)
 	})
 }

@@ -33,7 +33,7 @@ func (v *Runner) listDisksCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				err = v.Answer("disk", "disks", list, func() { output.PrintDisks(v.Screen, list) })
+				err = v.Answer("disks", list, func() { output.PrintDisks(v.Screen, list) })
 				if err != nil || len(args) > 0 {
 					return err
 				}
@@ -41,7 +41,7 @@ func (v *Runner) listDisksCommand() *cobra.Command {
 				if err != nil || len(images) == 0 {
 					return err
 				}
-				return v.Answer("disk", "images", images, func() { output.PrintImages(v.Screen, images) })
+				return v.Answer("images", images, func() { output.PrintImages(v.Screen, images) })
 			})
 		},
 	}
@@ -61,15 +61,15 @@ func (v *Runner) deleteDiskCommand() *cobra.Command {
 			case 0:
 				return Misuse("disk delete: name a HOST and its FILE, or an IMAGE; see `%sdisk list`", v.Prefix)
 			case 1:
-				return Submit(c.Context(), v, "disk", api.RemoveImage, api.ImageRequest{Image: args[0], DryRun: dryRun})
+				return Submit(c.Context(), v, api.RemoveImage, api.ImageRequest{Image: args[0], DryRun: dryRun})
 			}
 			r := api.DeleteDiskRequest{Host: args[0], File: args[1], DryRun: dryRun}
 			if !yes && !dryRun {
-				if err := v.confirmDelete(c.Context(), r); err != nil {
+				if err := v.confirmDelete(c, r); err != nil {
 					return err
 				}
 			}
-			return Submit(c.Context(), v, "disk", api.DeleteDisk, r)
+			return Submit(c.Context(), v, api.DeleteDisk, r)
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -77,14 +77,11 @@ func (v *Runner) deleteDiskCommand() *cobra.Command {
 	return c
 }
 
-// confirmDelete shows what would be deleted and asks the user to confirm. It fails if the session is not interactive.
-func (v *Runner) confirmDelete(ctx context.Context, r api.DeleteDiskRequest) error {
-	if v.Ask == nil || v.JSON {
-		return Misuse("disk delete needs confirmation: pass --yes to delete %s on host %s for good", r.File, r.Host)
-	}
+// confirmDelete shows what would be deleted, and asks the user to confirm.
+func (v *Runner) confirmDelete(c *cobra.Command, r api.DeleteDiskRequest) error {
 	r.DryRun = true
-	return v.confirmByName(ctx, "disk delete", "Delete this data on host "+r.Host+" for good?", r.Host,
-		func(ctx context.Context, b api.Conn) (api.Accepted, error) { return api.DeleteDisk.Call(ctx, b, r) })
+	return v.confirmByName(c, "Delete this data on host "+r.Host+" for good?", r.Host,
+		func() error { return Submit(c.Context(), v, api.DeleteDisk, r) })
 }
 
 func (v *Runner) scrubCommand() *cobra.Command {
@@ -108,7 +105,7 @@ func (v *Runner) scrubCommand() *cobra.Command {
 			if repair {
 				scrub = api.RepairReplica
 			}
-			return Perform(c.Context(), v, b, "disk", scrub, api.GuestNameRequest{Guest: args[0]})
+			return Perform(c.Context(), v, b, scrub, api.GuestNameRequest{Guest: args[0]})
 		},
 	}
 	c.Flags().BoolVar(&repair, "repair", false,

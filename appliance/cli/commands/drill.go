@@ -42,7 +42,7 @@ func (v *Runner) drillKind(k api.DrillKind) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return Perform(c.Context(), v, b, "drill", r.Endpoint(), r)
+		return Perform(c.Context(), v, b, r.Endpoint(), r)
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))

@@ -32,7 +32,8 @@ func confirmOffWith(f *apitest.Daemon, answer string, words ...string) (out stri
 			return answer, nil
 		},
 	}
-	status = v.Execute(context.Background(), v.Root("test"), append([]string{"host", "confirm-off"}, words...), v.Screen)
+	status = v.Execute(context.Background(), v.Root("test"), append([]string{"host", "confirm-off"}, words...),
+		v.Screen)
 	return o.String(), status
 }
 

@@ -76,7 +76,7 @@ func (v *Runner) attachConsole(ctx context.Context, b api.Conn, in io.Reader, r 
 	err := api.WatchConsole.Call(ctx, b, r, func(l api.ConsoleLine) {
 		switch {
 		case v.JSON:
-			_ = v.Screen.Emit("guest", "line", l)
+			_ = v.Screen.Emit("line", l)
 		case l.Host != "" && typed:
 			fmt.Fprintf(v.Screen.Out, "[guest %s on %s; Ctrl-] leaves]\r\n", r.Guest, l.Host)
 		case typed:

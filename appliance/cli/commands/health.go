@@ -66,7 +66,7 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 }
 
 func (v *Runner) showHealth(list []api.HostHealth, all, details bool) error {
-	if err := v.Answer("host", "health", list, func() {
+	if err := v.Answer("health", list, func() {
 		for i, h := range list {
 			if i > 0 {
 				v.Screen.Printf("\n")
@@ -93,5 +93,5 @@ func (v *Runner) showFences(ctx context.Context, host string) error {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(f api.Fence) bool { return host != "" && f.Host != host })
-	return v.Answer("host", "fences", list, func() { output.PrintFences(v.Screen, list) })
+	return v.Answer("fences", list, func() { output.PrintFences(v.Screen, list) })
 }

@@ -53,7 +53,7 @@ func (v *Runner) helpCommand(root *cobra.Command) *cobra.Command {
 
 // page prints a help text.
 func (v *Runner) page(text string) error {
-	return v.Answer("help", "help", text, func() { v.Screen.Print(text) })
+	return v.Answer("help", text, func() { v.Screen.Print(text) })
 }
 
 // help returns the help text of c. For the root command, that is the overview of all commands.
@@ -105,7 +105,7 @@ func (v *Runner) subcommands(c *cobra.Command) (text string) {
 func (v *Runner) overview(root *cobra.Command) string {
 	var text strings.Builder
 	var others []string
-	brief := slices.Contains([]string{api.Operator, api.Viewer}, v.role())
+	brief := BriefHelp(v.role())
 	for _, g := range groups {
 		var lines string
 		for name := range strings.FieldsSeq(g.names) {
@@ -138,4 +138,15 @@ func HelpOn(c *cobra.Command, prefix string) string {
 		return prefix + "help"
 	}
 	return prefix + "help " + path(c)
+}
+
+// BriefHelp reports whether help only names the engineers' commands to a user with that role.
+func BriefHelp(role string) bool { return role == api.Operator || role == api.Viewer }
+
+// RoleAt returns the role of the user for whom a console's connection acts, or "".
+func RoleAt(backend api.Conn) string {
+	if conn, ok := backend.(interface{ Role() string }); ok {
+		return conn.Role()
+	}
+	return ""
 }

@@ -37,7 +37,7 @@ func (v *Runner) latencyCommand() *cobra.Command {
 			}
 			var list []latency.CPU
 			r := api.LatencyRequest{Host: args[0], Seconds: seconds}
-			err = v.Follow("latency", func(onLine func(api.Progress)) error {
+			err = v.Follow(func(onLine func(api.Progress)) error {
 				return api.MeasureLatency.Call(c.Context(), client, r, func(p api.Progress) {
 					if list = p.CPUs; !p.Final && !v.JSON {
 						onLine(p)
@@ -59,7 +59,7 @@ func (v *Runner) latencyCommand() *cobra.Command {
 }
 
 func (v *Runner) showLatency(list []latency.CPU) error {
-	if err := v.Answer("host", "latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
+	if err := v.Answer("latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
 		return err
 	}
 	status := Done

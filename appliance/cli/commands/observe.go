@@ -29,7 +29,7 @@ func (v *Runner) statusCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.Answer("status", "status", s, func() { output.PrintStatus(v.Screen, s) })
+				return v.Answer("status", s, func() { output.PrintStatus(v.Screen, s) })
 			})
 		},
 	}
@@ -51,7 +51,7 @@ func (v *Runner) listGuestsCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.answerAsOf("guest", s, "guests", s.Guests, func() { output.PrintGuests(v.Screen, s) })
+				return v.answerAsOf(s, "guests", s.Guests, func() { output.PrintGuests(v.Screen, s) })
 			})
 		},
 	}
@@ -64,7 +64,8 @@ func (v *Runner) showGuestCommand() *cobra.Command {
 		Args:  AtMost("GUEST"),
 		Long: "Without GUEST it shows all guests. It lists each host that cannot take the guest, with the reason.\n\n" +
 			"The GOOSE and Sampled Values streams are those of `guests[].streams`, as the answering server receives\n" +
-			"them. A guest is moved only while its partners are able to trip: each of their streams must be on time,\n" +
+			"them. A guest is moved only while its partners are able to trip: " +
+			"each of their streams must be on time,\n" +
 			"of good quality, and neither simulated nor in test mode.",
 		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -87,7 +88,7 @@ func (v *Runner) showPlacement(ctx context.Context, guest string) error {
 	if err != nil {
 		return err
 	}
-	return v.answerAsOf("guest", s, "explanations", list, func() {
+	return v.answerAsOf(s, "explanations", list, func() {
 		if len(list) == 0 {
 			v.Screen.Printf("no guests\n")
 		}
@@ -101,11 +102,11 @@ func (v *Runner) showPlacement(ctx context.Context, guest string) error {
 func (v *Runner) showStreams(ctx context.Context, guest string) error {
 	list, err := Get(ctx, v, api.ListStreams, api.StreamsRequest{Guest: guest})
 	if refusal, ok := errors.AsType[*api.Refusal](err); ok && refusal.Code == "wrong-host" { // a witness
-		return v.Answer("guest", "streams", nil, func() { v.Screen.Printf("streams: unknown: %s\n", refusal.Text) })
+		return v.Answer("streams", nil, func() { v.Screen.Printf("streams: unknown: %s\n", refusal.Text) })
 	} else if err != nil {
 		return err
 	}
-	return v.Answer("guest", "streams", list, func() { output.PrintStreams(v.Screen, list) })
+	return v.Answer("streams", list, func() { output.PrintStreams(v.Screen, list) })
 }
 
 func (v *Runner) historyCommand() *cobra.Command {
@@ -119,16 +120,14 @@ func (v *Runner) historyCommand() *cobra.Command {
 			if follow {
 				return v.followEvents(c.Context(), after)
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
-				if err != nil {
-					return err
+			list, err := Get(c.Context(), v, api.ListEvents, api.EventsRequest{After: after})
+			if err != nil {
+				return err
+			}
+			return v.Answer("events", list, func() {
+				for _, e := range list {
+					output.PrintEvent(v.Screen, e)
 				}
-				return v.Answer("history", "events", list, func() {
-					for _, e := range list {
-						output.PrintEvent(v.Screen, e)
-					}
-				})
 			})
 		},
 	}
@@ -155,7 +154,7 @@ func (v *Runner) followEvents(ctx context.Context, after uint64) error {
 		}
 		for _, e := range list {
 			after = max(after, e.Index)
-			if err := v.Answer("history", "event", e, func() { output.PrintEvent(v.Screen, e) }); err != nil {
+			if err := v.Answer("event", e, func() { output.PrintEvent(v.Screen, e) }); err != nil {
 				return err
 			}
 		}

@@ -25,13 +25,11 @@ func (v *Runner) operationCommand() *cobra.Command {
 		Short: "list the operations in progress, and those that have ended last",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				l, err := api.ListOperations.Call(ctx, b, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				return v.Answer("operation", "operations", l, func() { output.PrintOperations(v.Screen, l) })
-			})
+			l, err := Get(c.Context(), v, api.ListOperations, api.Nothing{})
+			if err != nil {
+				return err
+			}
+			return v.Answer("operations", l, func() { output.PrintOperations(v.Screen, l) })
 		},
 	}
 	watch := v.onOperation("watch", "show the progress and the result of an operation",
@@ -40,11 +38,11 @@ func (v *Runner) operationCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.watch(ctx, b, "operation", id)
+			return v.watch(ctx, b, id)
 		})
 	var o RequestFlags
 	cancel := v.onOperation("cancel", "cancel an operation", func(ctx context.Context, id string) error {
-		return Submit(ctx, v, "operation", api.CancelOperation, api.CancelRequest{ID: id, Reason: o.Reason, DryRun: o.DryRun})
+		return Submit(ctx, v, api.CancelOperation, api.CancelRequest{ID: id, Reason: o.Reason, DryRun: o.DryRun})
 	})
 	cancel.Long = "A cancelled move leaves the guest running on its host, and a cancelled drain returns the host to\n" +
 		"service. It is too late once a move has stopped its guest, or a drill has begun its first step."
@@ -71,18 +69,18 @@ func (v *Runner) onOperation(verb, short string, run func(ctx context.Context, i
 }
 
 // Perform begins an operation through b, or makes its dry run, and prints its progress and its result.
-func Perform[In any](ctx context.Context, v *Runner, b api.Conn, command string, w api.Work[In], r In) error {
-	return v.Follow(command, func(onLine func(api.Progress)) error { return w.Call(ctx, b, r, onLine) })
+func Perform[In any](ctx context.Context, v *Runner, b api.Conn, w api.Work[In], r In) error {
+	return v.Follow(func(onLine func(api.Progress)) error { return w.Call(ctx, b, r, onLine) })
 }
 
 // watch prints the progress and the result of the operation that id selects.
-func (v *Runner) watch(ctx context.Context, b api.Conn, command, id string) error {
-	return v.Follow(command, func(onLine func(api.Progress)) error { return api.Follow(ctx, b, id, onLine) })
+func (v *Runner) watch(ctx context.Context, b api.Conn, id string) error {
+	return v.Follow(func(onLine func(api.Progress)) error { return api.Follow(ctx, b, id, onLine) })
 }
 
 // Follow prints the lines that run reports. It returns run's error, or only its exit status if a line has shown it.
-func (v *Runner) Follow(command string, run func(onLine func(api.Progress)) error) error {
-	f := output.NewFollower(v.Screen, v.JSON, command)
+func (v *Runner) Follow(run func(onLine func(api.Progress)) error) error {
+	f := output.NewFollower(v.Screen, v.JSON)
 	err := run(f.Update)
 	printErr := f.End()
 	if f.Record() != "" && !v.JSON {
@@ -103,5 +101,5 @@ func (v *Runner) Progress() func(api.Progress) {
 	if v.JSON {
 		return func(api.Progress) {}
 	}
-	return output.NewFollower(v.Screen, false, "").Update
+	return output.NewFollower(v.Screen, false).Update
 }

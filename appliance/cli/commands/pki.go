@@ -16,12 +16,12 @@ func (v *Runner) pkiCommand() *cobra.Command {
 	c := &cobra.Command{Use: "pki", Short: "manage the site's certificates", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(v.RevokeCommand("SERIAL", func(serial string) (api.RevokeRequest, error) {
 		return api.RevokeRequest{Serial: serial}, nil
-	}), v.renewCommand(), v.rotateCommand(), &cobra.Command{
+	}), Needs(api.RotateCA.Route, v.rotateCommand()), &cobra.Command{
 		Use:   "status",
 		Short: "show the fingerprints of the site's CAs, the hosts' certificates, and the revoked certificates",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			status, err := v.certificates(c.Context())
+			status, err := Get(c.Context(), v, api.GetCertificates, api.Nothing{})
 			if err != nil {
 				return err
 			}
@@ -30,36 +30,10 @@ func (v *Runner) pkiCommand() *cobra.Command {
 				return err
 			}
 			return errors.Join(
-				v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) }),
-				v.Answer("pki", "revoked", revoked, func() { output.PrintRevocations(v.Screen, revoked) }))
+				v.Answer("certificates", status, func() { output.PrintCertificates(v.Screen, status) }),
+				v.Answer("revoked", revoked, func() { output.PrintRevocations(v.Screen, revoked) }))
 		},
 	})
-	return c
-}
-
-func (v *Runner) certificates(ctx context.Context) (status api.Certificates, err error) {
-	err = v.Call(ctx, func(ctx context.Context, b api.Conn) (err error) {
-		status, err = api.GetCertificates.Call(ctx, b, api.Nothing{})
-		return err
-	})
-	return status, err
-}
-
-func (v *Runner) renewCommand() *cobra.Command {
-	var r api.RenewRequest
-	c := &cobra.Command{
-		Use:   "renew HOST",
-		Short: "give a host a new key and a new certificate now; it does so by itself once a year",
-		Args:  AtMost("HOST"),
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return Misuse("pki renew: HOST is missing; `%spki status` lists the hosts", v.Prefix)
-			}
-			r.Host = args[0]
-			return Submit(c.Context(), v, "pki", api.RenewCertificate, r)
-		},
-	}
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	return c
 }
 
@@ -73,7 +47,7 @@ func (v *Runner) rotateCommand() *cobra.Command {
 			"host has a new certificate, so a host that is off delays the end.",
 		Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := Submit(c.Context(), v, "pki", api.RotateCA, r); err != nil || r.DryRun || noWait {
+			if err := Submit(c.Context(), v, api.RotateCA, r); err != nil || r.DryRun || noWait {
 				return err
 			}
 			return v.awaitRotation(c.Context())
@@ -89,10 +63,10 @@ const rotationTimeout = 45 * time.Second
 
 func (v *Runner) awaitRotation(ctx context.Context) error {
 	for end := time.Now().Add(rotationTimeout); ; {
-		status, err := v.certificates(ctx)
+		status, err := Get(ctx, v, api.GetCertificates, api.Nothing{})
 		switch {
 		case err == nil && status.Waiting == "":
-			return v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) })
+			return v.Answer("certificates", status, func() { output.PrintCertificates(v.Screen, status) })
 		case time.Now().After(end) && err != nil:
 			return fmt.Errorf("the rotation continues by itself, but its state is unknown: %w", err)
 		case time.Now().After(end):
@@ -126,7 +100,7 @@ func (v *Runner) RevokeCommand(argument string, identify func(string) (api.Revok
 			if retired {
 				r.RetiredAtMs = time.Now().UnixMilli()
 			}
-			return Submit(c.Context(), v, "pki", api.Revoke, r)
+			return Submit(c.Context(), v, api.Revoke, r)
 		},
 	}
 	o.Add(c, false)

@@ -43,7 +43,7 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
 		}
-		return v.power(c.Context(), "guest", o, to, r)
+		return v.power(c.Context(), o, to, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
@@ -57,7 +57,7 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 }
 
 // power sends a power request and waits until the guest has reached the requested state.
-func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to powerEndpoint, r api.PowerRequest) error {
+func (v *Runner) power(ctx context.Context, o RequestFlags, to powerEndpoint, r api.PowerRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to p
 	if err != nil {
 		return err
 	}
-	err = Submit(ctx, v, command, to, r)
+	err = Submit(ctx, v, to, r)
 	if err != nil || o.DryRun || o.noWait {
 		return err
 	}
@@ -81,7 +81,7 @@ func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to p
 				now.StartError)
 		}
 		if err == nil && known && powerReached(to, before, now, host) {
-			return v.Answer(command, "result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
+			return v.Answer("result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
 		}
 		select {
 		case <-ctx.Done():

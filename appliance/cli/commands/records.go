@@ -23,11 +23,11 @@ func (v *Runner) recordsCommand() *cobra.Command {
 			return v.withRecords(c.Context(), selectRecords(args, limit), func(_ []audit.Envelope, list []audit.Record) error {
 				switch {
 				case len(args) == 0:
-					return v.Answer("history", "records", list, func() { output.PrintRecords(v.Screen, list) })
+					return v.Answer("records", list, func() { output.PrintRecords(v.Screen, list) })
 				case len(list) == 0:
 					return api.Refusef("not-found", "there is no record yet")
 				}
-				return v.Answer("history", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
+				return v.Answer("record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
 			})
 		},
 	}
@@ -67,17 +67,15 @@ func selectRecords(args []string, limit int) api.RecordsRequest {
 func (v *Runner) withRecords(
 	ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error,
 ) error {
-	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
-		envelopes, err := api.ListRecords.Call(ctx, b, r)
-		if err != nil {
-			return err
-		}
-		list, err := audit.Records(envelopes)
-		if err != nil {
-			return err
-		}
-		return do(envelopes, list)
-	})
+	envelopes, err := Get(ctx, v, api.ListRecords, r)
+	if err != nil {
+		return err
+	}
+	list, err := audit.Records(envelopes)
+	if err != nil {
+		return err
+	}
+	return do(envelopes, list)
 }
 
 // noteCommand returns `history note`, which appends a note to an audit record.
@@ -90,7 +88,7 @@ func (v *Runner) noteCommand() *cobra.Command {
 			if len(args) < 2 {
 				return Misuse("history note: run `%shistory note ID TEXT`; `%shistory records` lists the IDs", v.Prefix, v.Prefix)
 			}
-			return Submit(c.Context(), v, "history", api.AddNote, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
+			return Submit(c.Context(), v, api.AddNote, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
 		},
 	}
 }

@@ -15,7 +15,7 @@ func (v *Runner) recoverCommand() *cobra.Command {
 		Long: `Run it on the host with the newest Raft log. If no host has a log, run it on a server: the site then
 begins again with the configuration that this server has saved. The other hosts rejoin by themselves.`,
 		Args: NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return Submit(c.Context(), v, "site", api.Recover, r) },
+		RunE: func(c *cobra.Command, _ []string) error { return Submit(c.Context(), v, api.Recover, r) },
 	}
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")
 	c.Flags().StringSliceVar(&r.Absent, "absent", nil,

@@ -40,7 +40,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 				return err
 			}
 			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return SubmitAndWatch(c.Context(), v, "guest", o, api.Move, r)
+			return SubmitAndWatch(c.Context(), v, o, api.Move, r)
 		},
 	}
 	o.Add(c, true)
@@ -67,9 +67,9 @@ func (v *Runner) drainCommand() *cobra.Command {
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			if prepare {
-				return SubmitAndWatch(c.Context(), v, "host", o, api.PrepareDrain, r)
+				return SubmitAndWatch(c.Context(), v, o, api.PrepareDrain, r)
 			}
-			return SubmitAndWatch(c.Context(), v, "host", o, api.Drain, r)
+			return SubmitAndWatch(c.Context(), v, o, api.Drain, r)
 		},
 	}
 	o.Add(c, true)
@@ -82,7 +82,7 @@ func (v *Runner) drainCommand() *cobra.Command {
 // SubmitAndWatch sends a request and prints the response. If the request has begun an operation, it then prints the
 // progress until the operation ends.
 func SubmitAndWatch[In any](
-	ctx context.Context, v *Runner, command string, o RequestFlags, e api.Endpoint[In, api.Accepted], r In,
+	ctx context.Context, v *Runner, o RequestFlags, e api.Endpoint[In, api.Accepted], r In,
 ) error {
 	b, err := v.Open()
 	if err != nil {
@@ -94,24 +94,24 @@ func SubmitAndWatch[In any](
 	if err != nil {
 		return err
 	}
-	err = v.ShowAccepted(command, a)
+	err = v.ShowAccepted(a)
 	if err == nil && o.DryRun && a.Remaining > 0 {
 		return &Ended{Refused} // the drain or its preparation would not finish
 	}
 	if err != nil || o.DryRun || o.noWait || a.Operation == "" {
 		return err
 	}
-	return v.watch(ctx, b, command, a.Operation)
+	return v.watch(ctx, b, a.Operation)
 }
 
 // Submit sends a request that has no progress to follow, and shows the response.
-func Submit[In any](ctx context.Context, v *Runner, command string, e api.Endpoint[In, api.Accepted], r In) error {
-	return SubmitAndWatch(ctx, v, command, RequestFlags{}, e, r)
+func Submit[In any](ctx context.Context, v *Runner, e api.Endpoint[In, api.Accepted], r In) error {
+	return SubmitAndWatch(ctx, v, RequestFlags{}, e, r)
 }
 
 // ShowAccepted prints the response to a request.
-func (v *Runner) ShowAccepted(command string, a api.Accepted) error {
-	return v.Answer(command, "accepted", a, func() {
+func (v *Runner) ShowAccepted(a api.Accepted) error {
+	return v.Answer("accepted", a, func() {
 		v.Screen.Printf("%s\n", a.Text)
 		for _, line := range a.Plan {
 			v.Screen.Printf("  %s\n", line)
@@ -172,27 +172,18 @@ func ServerNames(s api.Status) (list []string) {
 	return list
 }
 
-// confirmByName prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user
-// does.
-func (v *Runner) confirmByName(
-	ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error),
-) error {
-	err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {
-		a, err := dryRun(ctx, b)
-		if err == nil {
-			v.Screen.Printf("%s\n", a.Text)
-		}
-		return err
-	})
-	if err != nil {
+// confirmByName calls dryRun, asks the question, and returns nil if the user answers with name. Without a terminal, it
+// returns a usage error that names the flag --yes.
+func (v *Runner) confirmByName(c *cobra.Command, question, name string, dryRun func() error) error {
+	if v.Ask == nil || v.JSON {
+		return Misuse("%s needs confirmation. %s Then pass --yes", path(c), question)
+	}
+	if err := dryRun(); err != nil {
 		return err
 	}
-	answer, err := v.Ask(ctx, question+" Type its name: ")
-	if err != nil {
-		return err
+	answer, err := v.Ask(c.Context(), question+" Type its name: ")
+	if err == nil && answer != name {
+		return Misuse("%s: nothing was done: %q is not %s", path(c), answer, name)
 	}
-	if answer != name {
-		return Misuse("%s: nothing was done: %q is not %s", command, answer, name)
-	}
-	return nil
+	return err
 }

@@ -104,17 +104,16 @@ func unknownCommand(root *cobra.Command, name, prefix string) error {
 func (v *Runner) Execute(ctx context.Context, root *cobra.Command, args []string, errs *output.Screen) int {
 	guard(root)
 	root.SetArgs(args)
-	c, err := root.ExecuteContextC(ctx)
+	root.InitDefaultHelpCmd()
+	c, _, _ := root.Find(args) // executing it reports an unknown command
+	v.Screen.Command, _, _ = strings.Cut(path(c), " ")
+	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return Done
 	}
 	// Parsing may have stopped at an invalid flag before it reached --json.
 	v.JSON = v.JSON || slices.Contains(args, "--json")
-	// JSON output labels an error with the top-level command's name, as it does a result: "config" for `config apply`.
-	for c.HasParent() && c.Parent().HasParent() {
-		c = c.Parent()
-	}
-	return v.Report(c.Name(), err, errs)
+	return v.Report(err, errs)
 }
 
 // Run executes one command of the serial console and returns its exit status. It discards the command's output once ctx
@@ -122,9 +121,7 @@ func (v *Runner) Execute(ctx context.Context, root *cobra.Command, args []string
 func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
 	v := &Runner{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
-	if conn, ok := backend.(interface{ Role() string }); ok {
-		v.Role = conn.Role
-	}
+	v.Role = func() string { return RoleAt(backend) }
 	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words,
 		&output.Screen{Out: out, Now: time.Now})
 }
@@ -146,8 +143,8 @@ func (u untilCancelled) Write(p []byte) (int, error) {
 var flagLike = regexp.MustCompile(`^[-‐‑‒–—−]+[a-zA-Z][^\s]*$`)
 
 // guarded wraps a flag value and rejects a value that looks like a flag. The parser takes any next word as the value,
-// so `host drain host-a --reason --dry-run` would really drain the host. guarded also rejects a flag that is repeated with a
-// different value, unless the flag takes a list or a map.
+// so `host drain host-a --reason --dry-run` would really drain the host. guarded also rejects a flag that is repeated
+// with a different value, unless the flag takes a list or a map.
 type guarded struct {
 	pflag.Value
 	form  string // the placeholder that help shows for the value

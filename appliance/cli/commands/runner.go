@@ -79,9 +79,9 @@ func (v *Runner) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 }
 
 // Answer prints value as JSON if --json is set, and calls print otherwise.
-func (v *Runner) Answer(command, kind string, value any, print func()) error {
+func (v *Runner) Answer(kind string, value any, print func()) error {
 	if v.JSON {
-		return v.Screen.Emit(command, kind, value)
+		return v.Screen.Emit(kind, value)
 	}
 	print()
 	return nil
@@ -89,9 +89,9 @@ func (v *Runner) Answer(command, kind string, value any, print func()) error {
 
 // answerAsOf is like Answer, but first warns if the host's state may be stale. It does not call print if the host has
 // no cluster state yet.
-func (v *Runner) answerAsOf(command string, s api.Status, kind string, value any, print func()) error {
+func (v *Runner) answerAsOf(s api.Status, kind string, value any, print func()) error {
 	if v.JSON {
-		return v.Screen.EmitAsOf(command, s, kind, value)
+		return v.Screen.EmitAsOf(s, kind, value)
 	}
 	if warning := output.StaleWarning(s); warning != "" {
 		v.Screen.Printf("%s\n", warning)
@@ -121,14 +121,14 @@ func AtMost(names ...string) cobra.PositionalArgs {
 }
 
 // Report prints err and returns the exit status for it.
-func (v *Runner) Report(command string, err error, errs *output.Screen) int {
+func (v *Runner) Report(err error, errs *output.Screen) int {
 	var e *Ended
 	if errors.As(err, &e) {
 		return e.Status
 	}
 	status, refusal := classifyError(err)
 	if v.JSON {
-		if v.Screen.Emit(command, "error", refusal) == nil {
+		if v.Screen.Emit("error", refusal) == nil {
 			return status
 		}
 	}

@@ -31,27 +31,27 @@ type simple struct {
 type call struct {
 	route   *api.Route
 	request reflect.Value // an addressable struct
-	// send sends the request, and shows the response in the name of the top-level command.
-	send func(ctx context.Context, v *Runner, command string) error
+	// send sends the request, and shows the response.
+	send func(ctx context.Context, v *Runner) error
 }
 
 // shows returns the call of e. kind names the response in JSON output, and format prints it as text.
 func shows[In, Out any](e api.Endpoint[In, Out], kind string, format func(io.Writer, Out)) call {
 	r := new(In)
-	return call{e.Route, reflect.ValueOf(r).Elem(), func(ctx context.Context, v *Runner, command string) error {
+	return call{e.Route, reflect.ValueOf(r).Elem(), func(ctx context.Context, v *Runner) error {
 		out, err := Get(ctx, v, e, *r)
 		if err != nil {
 			return err
 		}
-		return v.Answer(command, kind, out, func() { format(v.Screen, out) })
+		return v.Answer(kind, out, func() { format(v.Screen, out) })
 	}}
 }
 
 // submits returns the call of an endpoint that changes the site.
 func submits[In any](e api.Endpoint[In, api.Accepted]) call {
 	r := new(In)
-	return call{e.Route, reflect.ValueOf(r).Elem(), func(ctx context.Context, v *Runner, command string) error {
-		return Submit(ctx, v, command, e, *r)
+	return call{e.Route, reflect.ValueOf(r).Elem(), func(ctx context.Context, v *Runner) error {
+		return Submit(ctx, v, e, *r)
 	}}
 }
 
@@ -126,30 +126,19 @@ func (s simple) command(v *Runner) *cobra.Command {
 			fields[i].Elem().SetString(arg)
 		}
 		if !confirmed && !s.call.field("dry-run").Bool() {
-			if err := s.askUser(c, v, args[0]); err != nil {
+			preview := func() error { return s.call.preview(c.Context(), v) }
+			if err := v.confirmByName(c, fmt.Sprintf(s.confirm, args[0]), args[0], preview); err != nil {
 				return err
 			}
 		}
-		return s.call.send(c.Context(), v, noun)
+		return s.call.send(c.Context(), v)
 	}
 	return Under(noun, Needs(s.call.route, c))
 }
 
-// askUser shows a dry run of the request, and returns nil if the user confirms it by typing name.
-func (s simple) askUser(c *cobra.Command, v *Runner, name string) error {
-	question := fmt.Sprintf(s.confirm, name)
-	if v.Ask == nil || v.JSON {
-		return Misuse("%s needs confirmation. %s Then pass --yes", path(c), question)
-	}
-	dryRun := s.call.field("dry-run")
-	dryRun.SetBool(true)
-	defer dryRun.SetBool(false)
-	if err := s.call.send(c.Context(), v, c.Parent().Name()); err != nil {
-		return err
-	}
-	answer, err := v.Ask(c.Context(), question+" Type its name: ")
-	if err == nil && answer != name {
-		return Misuse("%s: nothing was done: %q is not %s", path(c), answer, name)
-	}
-	return err
+// preview sends the request as a dry run.
+func (c call) preview(ctx context.Context, v *Runner) error {
+	c.field("dry-run").SetBool(true)
+	defer c.field("dry-run").SetBool(false)
+	return c.send(ctx, v)
 }

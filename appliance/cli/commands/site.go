@@ -88,7 +88,7 @@ With --no-start, start the daemon yourself and then repeat it.`,
 		if err != nil {
 			return setupError(c.Context(), err)
 		}
-		return v.Answer("site", "setup", r, func() { v.printSetup(r, "start the daemon, and repeat this command") })
+		return v.Answer("setup", r, func() { v.printSetup(r, "start the daemon, and repeat this command") })
 	}
 	return c
 }
@@ -111,7 +111,7 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 		if err != nil {
 			return setupError(c.Context(), err)
 		}
-		return v.Answer("site", "setup", r, func() { v.printSetup(r, "start the daemon") })
+		return v.Answer("setup", r, func() { v.printSetup(r, "start the daemon") })
 	}
 	return c
 }
@@ -148,7 +148,8 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 			"with --witness for a witness.\n", v.Prefix)
 	}
 	if r.Role == "server" && !r.OfflineCA {
-		printf("\nOn your laptop, run this command, and compare the CA's fingerprint:\n    bumpless user login %s\n    %s\n",
+		printf("\nOn your laptop, run this command, "+
+			"and compare the CA's fingerprint:\n    bumpless user login %s\n    %s\n",
 			r.Address, r.Fingerprint)
 	}
 }

@@ -13,7 +13,10 @@ func simpleCommands() []simple {
 	return []simple{{
 		use:   "guest export GUEST",
 		short: "print a guest's definition",
-		call:  shows(api.GetDefinition, "definition", func(w io.Writer, d api.GuestDefinition) { fmt.Fprint(w, d.Text) }),
+		call: shows(api.GetDefinition, "definition", func(w io.Writer, d api.GuestDefinition) {
+			fmt.Fprint(w,
+				d.Text)
+		}),
 	}, {
 		use:   "guest remove GUEST",
 		short: "remove a stopped guest from the site; its disks are kept",
@@ -77,6 +80,10 @@ func simpleCommands() []simple {
 		long: "The link works once, for 60 seconds, and gives the browser your name and role. " +
 			"Compare the fingerprint with the certificate that the browser shows.",
 		call: shows(api.GetWebLink, "web", output.PrintWebLink),
+	}, {
+		use:   "pki renew HOST",
+		short: "give a host a new key and a new certificate now; it does so by itself once a year",
+		call:  submits(api.RenewCertificate),
 	}, {
 		use:   "user remove USER",
 		short: "remove an account, and end its logins",

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,13 +23,11 @@ func (v *Runner) tokenCommand() *cobra.Command {
 			if r.ValidS = int(valid.Seconds()); r.ValidS < 1 {
 				return Misuse("host token: --valid must be at least 1s")
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				t, err := api.CreateToken.Call(ctx, b, r)
-				if err != nil {
-					return err
-				}
-				return v.Answer("host", "token", t, func() { v.printNewToken(t, r.DryRun) })
-			})
+			t, err := Get(c.Context(), v, api.CreateToken, r)
+			if err != nil {
+				return err
+			}
+			return v.Answer("token", t, func() { v.printNewToken(t, r.DryRun) })
 		},
 	}
 	c.Flags().BoolVar(&r.Witness, "witness", false, "create the token for a witness instead of a server")
@@ -66,13 +63,11 @@ func (v *Runner) listTokensCommand() *cobra.Command {
 		Short: "list the tokens, without their secrets",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				tokens, err := api.ListTokens.Call(ctx, b, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				return v.Answer("host", "tokens", tokens, func() { v.printTokens(tokens) })
-			})
+			tokens, err := Get(c.Context(), v, api.ListTokens, api.Nothing{})
+			if err != nil {
+				return err
+			}
+			return v.Answer("tokens", tokens, func() { v.printTokens(tokens) })
 		},
 	}
 }
@@ -107,7 +102,7 @@ func (v *Runner) cancelTokenCommand() *cobra.Command {
 				return Misuse("host token cancel: pass an ID from `%shost token list`", v.Prefix)
 			}
 			r.ID = args[0]
-			return Submit(c.Context(), v, "host", api.CancelToken, r)
+			return Submit(c.Context(), v, api.CancelToken, r)
 		},
 	}
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")

@@ -16,13 +16,13 @@ func (v *Runner) listUsersCommand() *cobra.Command {
 		Long:  "An ENGINEER or a SECADM also sees the users' web sessions, consoles, screens and watches.",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := shows(api.ListUsers, "users", output.PrintAccounts).send(c.Context(), v, "user"); err != nil {
+			if err := shows(api.ListUsers, "users", output.PrintAccounts).send(c.Context(), v); err != nil {
 				return err
 			}
 			if !v.may(api.ListSessions.Effect) { // a denied request would be a security event
 				return nil
 			}
-			return shows(api.ListSessions, "sessions", output.PrintSessions).send(c.Context(), v, "user")
+			return shows(api.ListSessions, "sessions", output.PrintSessions).send(c.Context(), v)
 		},
 	}
 }
@@ -38,12 +38,13 @@ func (v *Runner) disconnectCommand() *cobra.Command {
 			if err := v.RequireArgs(c, args, Argument{name: "USER"}); err != nil {
 				return err
 			}
-			r := api.EndSessionsRequest{User: args[0], ID: strings.Join(args[1:], ""), Reason: o.Reason, DryRun: o.DryRun}
+			r := api.EndSessionsRequest{User: args[0], ID: strings.Join(args[1:], ""), Reason: o.Reason,
+				DryRun: o.DryRun}
 			list, err := Get(c.Context(), v, api.EndSessions, r)
 			if err != nil {
 				return err
 			}
-			return v.Answer("user", "sessions", list, func() {
+			return v.Answer("sessions", list, func() {
 				v.Screen.Print(map[bool]string{false: "ended:\n", true: "dry run: would end:\n"}[r.DryRun])
 				output.PrintSessions(v.Screen, list)
 			})

@@ -136,6 +136,12 @@ func (a Appliance) find(words []string) (Command, bool) {
 func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
 	c, ok := a.find(words)
 	switch {
+	case ok && c.Use == c.name() && !c.Text && len(words) > 1: // such as `reboot host-b`, typed at host-a
+		fmt.Fprintf(out, "not done: %s acts on this machine, and takes no argument\n", c.Use)
+		return commands.Misused
+	case slices.Equal(words, []string{"help", "machine"}):
+		a.machineHelp(out)
+		return commands.Done
 	case ok:
 		if err := c.Call(ctx, out, words[1:]); err != nil {
 			fmt.Fprintf(out, "not done: %v\n", err)
@@ -155,8 +161,16 @@ func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
 func (a Appliance) help(ctx context.Context, out io.Writer) {
 	if a.Backend != nil {
 		commands.Run(ctx, a.Backend, out, []string{"help"})
+		if commands.BriefHelp(commands.RoleAt(a.Backend)) {
+			fmt.Fprint(out, "\n`help machine` lists the commands for this machine, such as `log` and `reboot`.\n")
+			return
+		}
 		fmt.Fprint(out, "\nCommands for this machine:\n")
 	}
+	a.machineHelp(out)
+}
+
+func (a Appliance) machineHelp(out io.Writer) {
 	for _, c := range a.Commands {
 		fmt.Fprintf(out, "  %-26s %s\n", c.Use, c.Short)
 	}

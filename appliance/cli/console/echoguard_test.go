@@ -150,8 +150,8 @@ func TestManyMistypedLinesAreAnswered(t *testing.T) {
 	console(t, p.device, "OPERATOR", &apitest.Daemon{})
 	p.expect(prompt)
 	for range 20 {
-		p.enter("gest\r")
-		p.expect("did you mean guest?")
+		p.enter("stauts\r")
+		p.expect("did you mean status?")
 		p.expect(prompt)
 	}
 }

@@ -20,3 +20,11 @@ func TestMachineAndDaemonShareTheNounSite(t *testing.T) {
 		t.Errorf("the machine joined %d times, and the daemon got %q; want once, and %s", joins, f.All(), want)
 	}
 }
+
+func TestAMachineCommandIsNotRunForAGuest(t *testing.T) {
+	ran := false
+	a := Appliance{Commands: []Command{{Use: "start", Run: func(io.Writer, []string) error { ran = true; return nil }}}}
+	if a.run(t.Context(), Dialogue{Writer: io.Discard}, []string{"start", "main1"}); ran {
+		t.Error("the machine's start ran with a guest as its argument; want a usage error")
+	}
+}

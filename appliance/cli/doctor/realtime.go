@@ -129,5 +129,6 @@ func evaluateTiming(t timing) (found []Finding) {
 		warn("this host is a virtual machine", "the underlying hypervisor can delay guests at any time",
 			"run protection guests on a physical server")
 	}
-	return ifNone(found, fine("no known setting delays the guests' CPUs; `bumpless host latency HOST` measures the latency"))
+	return ifNone(found, fine("no known setting delays the guests' CPUs; "+
+		"`bumpless host latency HOST` measures the latency"))
 }

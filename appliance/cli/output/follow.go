@@ -26,7 +26,6 @@ type Result struct {
 type Follower struct {
 	screen  *Screen
 	json    bool
-	command string
 	began   time.Time
 	phase   map[string]string // last printed phase of each move
 	copying map[string]string // short progress of each guest that is being copied
@@ -38,11 +37,10 @@ type Follower struct {
 }
 
 // NewFollower returns a Follower that prints to s.
-func NewFollower(s *Screen, json bool, command string) *Follower {
+func NewFollower(s *Screen, json bool) *Follower {
 	return &Follower{
 		screen:  s,
 		json:    json,
-		command: command,
 		began:   s.Now(),
 		phase:   map[string]string{},
 		copying: map[string]string{},
@@ -53,7 +51,7 @@ func NewFollower(s *Screen, json bool, command string) *Follower {
 // Update prints one line and adds it to the result.
 func (f *Follower) Update(p api.Progress) {
 	if o := p.Operation; o != nil {
-		if f.command == "operation" && f.operation.ID == "" && !f.json { // any other command has named it itself
+		if f.screen.Command == "operation" && f.operation.ID == "" && !f.json { // any other command has named it itself
 			f.screen.Printf("operation %s: %s, begun by %s\n", o.ID, o.Title(), o.By)
 		}
 		f.operation = *o
@@ -66,7 +64,7 @@ func (f *Follower) Update(p api.Progress) {
 		f.result.Outcome, f.result.Reason = cmp.Or(p.Outcome, p.Phase), cmp.Or(p.Reason, p.Text)
 	}
 	if f.json {
-		f.err = cmp.Or(f.err, f.screen.Emit(f.command, "progress", p))
+		f.err = cmp.Or(f.err, f.screen.Emit("progress", p))
 	} else {
 		f.show(p)
 	}
@@ -131,7 +129,7 @@ func (f *Follower) End() error {
 	switch kinds := []string{api.OperationMove, api.OperationDrain, api.OperationPrepare}; {
 	case !f.final.Final || !slices.Contains(kinds, f.operation.Kind):
 	case f.json:
-		return cmp.Or(f.err, f.screen.Emit(f.command, "result", f.result))
+		return cmp.Or(f.err, f.screen.Emit("result", f.result))
 	case f.operation.Kind == api.OperationDrain && len(f.result.Moves) > 0:
 		f.screen.Print("\n")
 		printMoves(f.screen, f.result.Moves)

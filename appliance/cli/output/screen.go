@@ -23,6 +23,8 @@ const (
 // Screen receives the output of a command. It is not safe for concurrent use.
 type Screen struct {
 	Out io.Writer
+	// Command is the name of the top-level command, which labels each line of JSON.
+	Command string
 	// Rewrite is true if Out is a terminal that understands CR and "erase line". Columns is then its width.
 	Rewrite bool
 	Columns int
@@ -98,23 +100,24 @@ func printable(text string) string {
 }
 
 // Emit writes one line of --json output, with value under the key kind.
-func (s *Screen) Emit(command, kind string, value any) error {
-	return s.emit(command, "", kind, value)
+func (s *Screen) Emit(kind string, value any) error {
+	return s.emit("", kind, value)
 }
 
 // EmitAsOf is like Emit, and adds the leader and the Raft log index, which show how current the value is.
-func (s *Screen) EmitAsOf(command string, of api.Status, kind string, value any) error {
-	return s.emit(command, fmt.Sprintf(`"leader":%s,"index":%d,`, quoted(of.Leader), of.Index), kind, value)
+func (s *Screen) EmitAsOf(of api.Status, kind string, value any) error {
+	return s.emit(fmt.Sprintf(`"leader":%s,"index":%d,`, quoted(of.Leader), of.Index), kind, value)
 }
 
 // emit writes one line of --json output. prefix holds extra encoded fields, which precede the value.
-func (s *Screen) emit(command, prefix, kind string, value any) error {
+func (s *Screen) emit(prefix, kind string, value any) error {
 	b, err := json.Marshal(value)
 	if err != nil {
-		return fmt.Errorf("%s: encode the result: %w", command, err)
+		return fmt.Errorf("%s: encode the result: %w", s.Command, err)
 	}
 	var line bytes.Buffer
-	fmt.Fprintf(&line, `{"version":%d,"command":%s,%s%s:%s}`+"\n", JSONVersion, quoted(command), prefix, quoted(kind), b)
+	fmt.Fprintf(&line, `{"version":%d,"command":%s,%s%s:%s}`+"\n", JSONVersion, quoted(s.Command), prefix,
+		quoted(kind), b)
 	_, err = s.Out.Write(line.Bytes())
 	return err
 }

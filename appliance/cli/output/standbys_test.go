@@ -29,7 +29,7 @@ func TestStatusShowsStandbysOnlyIfAGuestNeedsOne(t *testing.T) {
 func TestInterleavedMovesShareOneLine(t *testing.T) {
 	var out strings.Builder
 	now := time.Unix(1e9, 0)
-	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "drain")
+	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false)
 	for pass := range uint32(200) {
 		now = now.Add(10 * time.Millisecond)
 		for _, guest := range []string{"a", "b"} {
@@ -44,7 +44,7 @@ func TestInterleavedMovesShareOneLine(t *testing.T) {
 func TestFollowerRepeatsNoLine(t *testing.T) {
 	var out strings.Builder
 	now := time.Unix(1e9, 0)
-	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "guest")
+	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false)
 	for _, p := range []api.Progress{
 		{Phase: api.PhaseWait, Text: "guest main1 is starting"},
 		{Text: "copy", Bytes: 1, Total: 1 << 20},

@@ -23,40 +23,32 @@ const jsonHelp = `With --json everything on standard output is JSON, one object 
 
   {"version":1,"command":COMMAND,KIND:VALUE}
 
-KIND depends on the command:
+COMMAND is the top-level command. KIND names the value. The types in parentheses are those of
+"site export openapi"; [] is a list, and * is one line for each value.
 
-  status, alarms, guests, health, streams, latency, check, help
-                     the name of the command
-  explain            explanations
-  balance            advice
-  operation          operations
-  events             events; with --follow: event (many)
-  alarms             alarms; with --test: test
-  fence              fences
-  sessions           sessions
-  audit              audit
-  commission         step and report (many), plan, acceptance
-  support-bundle     bundle
-  move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
-  other changes      accepted
-  guest              definition (import, export), notes (add), groups (add)
-  disk               disks and images (list), progress (many), accepted
-  backup, restore    progress (many), copies (lists), logins, public_key (keygen), files (extract)
-  console            line (many)
-  screen             address
-  config             config, history or result
-  site create, join  setup
-  host token         token, tokens (list), accepted (cancel)
-  doctor             report
-  drill              progress (many), report (verify)
-  records            records, record
-  pki                certificate, certificates, revocations, revoked
-  user               users (list)
-  login, logout      login
-  update             hosts, step (many), updated
+  a change           accepted (Accepted), the only line with --dry-run or --no-wait
+  an operation       progress (Progress*); result ends a move or a drain
+  status             status (Status); with --check: check
+  alarm              alarms ([]Alarm), test (AlarmTestResult)
+  guest list, show   guests ([]Guest), explanations ([]Explanation), streams ([]GuestStreams)
+  guest add, export  definition (GuestDefinition), notes, groups ([]GroupStatus)
+  guest console      line (ConsoleLine*)
+  guest screen       address
+  host               health ([]HostHealth), fences ([]Fence), latency, token (NewToken), tokens ([]Token)
+  balance            advice (Advice), and the lines of each move
+  operation          operations (OperationList)
+  history            events ([]Event), event (Event*), audit, records, record, report
+  doctor             report, with the worst finding first
+  backup, restore    copies ([]Copy), logins ([]BackupLogin), public_key, files
+  disk               disks ([]DiskImage), images ([]Image)
+  config             config (Config), history ([]ConfigRevision), result (ConfigResult), check
+  site commission    report for each host, plan, acceptance
+  site update        hosts, step*, updated
+  site               setup, web (WebLink), bundle, text
+  user               users ([]Account), sessions (SessionList), login
+  pki                certificates (Certificates), revoked, certificate, revocations
   relay              relay, rules
-  web                web
-  version            release
+  version, help      release, help
 
 Any command can end with the kind error, which has code and text: see the topic refusals.
 Lines of the kinds guests and explanations also have leader ("" if none is known) and index, the

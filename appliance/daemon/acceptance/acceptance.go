@@ -62,7 +62,8 @@ func (s Service) write(
 	}
 	if _, err := envelopeOf(r.Start).Signers(s.Authority()); err != nil {
 		return written, api.Refusef("not-allowed",
-			"no host has signed this start of a commissioning, so no report was written: repeat `bumpless site commission`")
+			"no host has signed this start of a commissioning, so no report was written: "+
+				"repeat `bumpless site commission`")
 	}
 	f, err := s.gather(ctx, conn, r)
 	if err != nil {

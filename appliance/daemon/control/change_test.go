@@ -25,7 +25,8 @@ func TestConfigChangeNotesItsConsequences(t *testing.T) {
 			"guest main1 cannot be moved: a budget of 300 ms is too small"},
 		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.ElectionMs = 400, 100 },
 			"guest main1 cannot be moved: a budget of 300 ms is too long"},
-		{func(s *config.Site) { s.Hosts[0].Watchdog.Path = "/dev/watchdog1" }, "`bumpless host drain host-a`, then reboot"},
+		{func(s *config.Site) { s.Hosts[0].Watchdog.Path = "/dev/watchdog1" },
+			"`bumpless host drain host-a`, then reboot"},
 	} {
 		old, next := example(), example()
 		c.edit(&next)

@@ -34,7 +34,8 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			send(api.ConsoleLine{Host: owner})
 		}
 		if owner == "" && r.NoFollow {
-			return api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it", r.Guest,
+			return api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it",
+				r.Guest,
 				r.Guest)
 		}
 		if owner != "" {

@@ -18,7 +18,8 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	case !known:
 		return nil, api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guest list`", r.Guest)
 	case g.Owner == "":
-		return nil, api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it", r.Guest,
+		return nil, api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it",
+			r.Guest,
 			r.Guest)
 	case g.Owner != b.Self && by.IsHost():
 		return nil, api.Refusef("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)

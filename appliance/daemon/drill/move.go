@@ -107,7 +107,8 @@ func (d *drill) checkOwner(ctx context.Context, name, host string) error {
 		return err
 	}
 	if g, _ := guest(s, name); g.Owner != host {
-		return fmt.Errorf("guest %s is left on %q: find the cause, then run `bumpless guest move %s %s`", name, g.Owner, name,
+		return fmt.Errorf("guest %s is left on %q: find the cause, then run `bumpless guest move %s %s`", name,
+			g.Owner, name,
 			host)
 	}
 	return nil

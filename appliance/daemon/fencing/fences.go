@@ -113,7 +113,8 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 		}
 		d, err := Open(s.Site, h)
 		if err != nil {
-			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, api.ErrorText(err)))
+			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name},
+				api.ErrorText(err)))
 			continue
 		}
 		opened[h.Name] = &fenceDevice{host: h, device: d, trust: fs.loadTrust(s.StateDir, h)}

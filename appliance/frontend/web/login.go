@@ -180,7 +180,8 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) {
 		s.renderLogin(w, http.StatusForbidden, form)
 		return
 	} else if err != nil {
-		form.Error = "This host's daemon is busy or does not respond. Try again, or use a link from `bumpless site web`."
+		form.Error = "This host's daemon is busy or does not respond. Try again, " +
+			"or use a link from `bumpless site web`."
 		s.renderLogin(w, http.StatusServiceUnavailable, form)
 		return
 	}

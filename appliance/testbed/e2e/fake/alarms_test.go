@@ -154,7 +154,8 @@ func TestE2ESecondSenderIsLatchedAndCannotBeShelved(t *testing.T) {
 	must(t, IP("link set", Port(hostA, Bus), "type bridge_slave hairpin on"))
 	twice := "guest.runs-twice " + guest1
 	c.allList(threeHosts, twice)
-	c.expectRefusal("cannot be shelved", hostB, "alarm", "shelve", "guest.runs-twice", "--for", "1h", "--reason", "test")
+	c.expectRefusal("cannot be shelved", hostB, "alarm", "shelve", "guest.runs-twice", "--for", "1h", "--reason",
+		"test")
 	c.status(hostB, "the cluster state to latch it", func(s api.Status) bool {
 		a, _ := s.Alarm(api.AlarmGuestRunsTwice)
 		return a.Count == 1

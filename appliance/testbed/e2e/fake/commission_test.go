@@ -125,7 +125,8 @@ func TestE2ELongSupportBundleHasNoSecretsAndNeedsNoQuorum(t *testing.T) {
 	must(t, c.Bed.PowerCut(hostB))
 	must(t, c.Bed.Host(WitnessHost).KillDaemon(within(t)))
 	bundle := func(host string) {
-		out, err := c.Bed.Host(host).Exec(t.Context(), c.Options().Binary, "--host-file", HostFile, "site", "support-bundle", path)
+		out, err := c.Bed.Host(host).Exec(t.Context(), c.Options().Binary, "--host-file", HostFile,
+			"site", "support-bundle", path)
 		t.Logf("%s", out)
 		must(t, err)
 	}

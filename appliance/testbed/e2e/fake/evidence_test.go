@@ -63,8 +63,8 @@ func TestE2EWrongConfirmOffIsRefusedOrItsSplitBrainEnds(t *testing.T) {
 	}
 }
 
-// An isolated host kills its guest only 5 s after its last lease renewal. `host confirm-off` must not let the guest start
-// elsewhere before that.
+// An isolated host kills its guest only 5 s after its last lease renewal. `host confirm-off` must not let the guest
+// start elsewhere before that.
 func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
 	c.awaitFrame(hostB, 1)

@@ -177,8 +177,8 @@ wait`
 	}
 }
 
-// measuresLatency runs `bumpless host latency` for host-b from host-a. It ignores the exit status, which reports slow CPUs.
-// A user namespace allows no real-time threads, so the measurement itself is tested in package latency.
+// measuresLatency runs `bumpless host latency` for host-b from host-a. It ignores the exit status, which reports slow
+// CPUs. A user namespace allows no real-time threads, so the measurement itself is tested in package latency.
 func (c *testCluster) measuresLatency() {
 	c.t.Helper()
 	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh",

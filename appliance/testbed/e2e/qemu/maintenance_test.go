@@ -59,7 +59,8 @@ func TestE2EMaintenanceOnTwoServers(t *testing.T) {
 		return err
 	})
 	must(t, err)
-	if out, err := c.bumpless(hostB, "host", "drain", hostA); err == nil || !strings.Contains(string(out), "cancelled the move") {
+	if out, err := c.bumpless(hostB, "host", "drain", hostA); err == nil ||
+		!strings.Contains(string(out), "cancelled the move") {
 		t.Fatalf("a drain whose move is cancelled = %v:\n%s\nwant it to stall", err, out)
 	}
 	must(t, <-cancelled)

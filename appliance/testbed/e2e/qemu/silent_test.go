@@ -29,6 +29,7 @@ func TestE2EASilentGuestMovesWithoutAnAlarm(t *testing.T) {
 	})
 	out, err := c.bumpless(hostA, "guest", "move", guest1, hostB)
 	if err != nil || !strings.Contains(out, "silent on the station bus, as before the move") {
-		t.Errorf("bumpless guest move %s %s = %s, %v; want the guest reported as silent as before", guest1, hostB, out, err)
+		t.Errorf("bumpless guest move %s %s = %s, %v; want the guest reported as silent as before", guest1, hostB,
+			out, err)
 	}
 }

@@ -87,7 +87,7 @@ func (r *tutorialReader) onHost(host, command string) {
 		command = strings.NewReplacer("TOKEN2", tokens[1].Text, "TOKEN", tokens[0].Text).Replace(command)
 	}
 	args := strings.Fields(strings.TrimPrefix(command, "bumpless "))
-	creates := args[0] == "site"
+	creates := args[1] == "create"
 	if creates {
 		args = append(args, "--user", testbed.FirstUser, "--password-file", r.password)
 	}
@@ -107,7 +107,7 @@ func (r *tutorialReader) onHost(host, command string) {
 func (r *tutorialReader) onLaptop(command string) string {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Minute)
 	defer cancel()
-	switch words := strings.Fields(command); words[1] {
+	switch words := strings.Fields(command); strings.Join(words[1:min(3, len(words))], " ") {
 	case "protections": // make would compile, and write into the repository
 		makefile, err := os.ReadFile(repo.Path("Makefile"))
 		if err != nil || !strings.Contains(string(makefile), "\nprotections:") {
@@ -116,12 +116,12 @@ func (r *tutorialReader) onLaptop(command string) string {
 		cache := filepath.Dir(guestFile(r.t, "guest-vmlinuz"))
 		must(r.t, refsite.WriteProtections(ctx, filepath.Join(r.laptop, "out/protections"), cache))
 		return ""
-	case "login":
+	case "user login":
 		command = fmt.Sprintf("%s --user %s --password-file %s --fingerprint %s",
 			strings.Replace(command, "ADDRESS", r.created.Address, 1), testbed.FirstUser, r.password, r.created.Fingerprint)
-	case "guest":
+	case "guest add":
 		command += " --budget-ms 2000" // as the page advises without KVM
-	case "commission":
+	case "site commission":
 		command += " " + r.commissionFlags
 	}
 	cmd := exec.CommandContext(ctx, "bash", "-c", "exec "+command)

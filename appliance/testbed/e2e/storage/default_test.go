@@ -63,7 +63,8 @@ func TestE2EDefaultReplicaFollowsTheRoomOnTheOtherServer(t *testing.T) {
 	})
 	free()
 	l.await(hostA, "vm", "has a replica in sync", func(g api.Guest) bool { return labInSync(g) && g.WantsReplica })
-	if out := l.do(hostA, "host", "drain", hostB, "--dry-run"); !strings.Contains(out, "vm has no replica until host-b") {
+	if out := l.do(hostA, "host", "drain", hostB, "--dry-run"); !strings.Contains(out,
+		"vm has no replica until host-b") {
 		t.Errorf("drain --dry-run = %s; want it to report that the guest loses its replica", out)
 	}
 }

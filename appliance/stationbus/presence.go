@@ -100,7 +100,7 @@ func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
 	return slices.Collect(maps.Keys(p.senders)), p.snapshot
 }
 
-// FollowEpochs tells p which instance of each guest is the newest. Call it with each new cluster state.
+// FollowEpochs notes which instance of each guest is the newest. Call it with each new cluster state.
 func (p *Presence) FollowEpochs(s replicated.State) {
 	p.lock()
 	defer p.mu.Unlock()

@@ -72,19 +72,6 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 		polled(host, false)
 	}
 
-	if out, err := c.cli(hostA, "guest", "move", guest1, hostB, "--force"); err == nil {
-		t.Fatalf("the fake QEMU has moved a guest: %s", out)
-	}
-	await("the failed move in the metrics", func() error {
-		s, err := scrape(hostA, "prometheus")
-		moves, _ := s.Value(`bumpless_moves_total{guest="` + guest1 + `",outcome="failed"}`)
-		_, measured := s.Value(`bumpless_move_last_blackout_seconds{guest="` + guest1 + `"}`)
-		_, expires := s.Value(`bumpless_certificate_expiry_timestamp_seconds{use="authority"}`)
-		if moves != 1 || measured || !expires {
-			return errors.Join(fmt.Errorf("the scrape is\n%s", s), err)
-		}
-		return nil
-	})
 	if out := c.expect("snmp", hostB, "alarm", "test", "--for", "5s"); strings.Count(out, " sent") < len(hosts) {
 		t.Errorf("alarms --test prints\n%s\nwant a trap from each host", out)
 	}
@@ -104,6 +91,22 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 		trapped(host, "cleared "+halted)
 		polled(host, false)
 	}
+
+	// This comes after the halt, because a daemon resumes a guest that is halted after a failed move.
+	c.settled()
+	if out, err := c.cli(hostA, "guest", "move", guest1, hostB, "--force"); err == nil {
+		t.Fatalf("the fake QEMU has moved a guest: %s", out)
+	}
+	await("the failed move in the metrics", func() error {
+		s, err := scrape(hostA, "prometheus")
+		moves, _ := s.Value(`bumpless_moves_total{guest="` + guest1 + `",outcome="failed"}`)
+		_, measured := s.Value(`bumpless_move_last_blackout_seconds{guest="` + guest1 + `"}`)
+		_, expires := s.Value(`bumpless_certificate_expiry_timestamp_seconds{use="authority"}`)
+		if moves != 1 || measured || !expires {
+			return errors.Join(fmt.Errorf("the scrape is\n%s", s), err)
+		}
+		return nil
+	})
 
 	refused := func(user string) func() error {
 		return func() error {

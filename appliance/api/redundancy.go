@@ -134,7 +134,8 @@ func Incomplete(hosts []HostStatus) (lack, remedy string) {
 	case members < 3 && servers < 2:
 		return tooFew, addServer
 	case members < 3:
-		return tooFew, "run `bumpless host token --witness` on a server, and `bumpless site join TOKEN --witness` on the witness"
+		return tooFew, "run `bumpless host token --witness` on a server, and `bumpless site join TOKEN --witness` on " +
+			"the witness"
 	case servers < 2:
 		return "the site has " + Count(servers, "server") + ", and needs 2 servers for a failover", addServer
 	}

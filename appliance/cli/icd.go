@@ -25,7 +25,8 @@ func exportICD(t *target) (string, error) {
 		return "", err
 	}
 	if shown.Revision == 0 {
-		return "", errors.New("the cluster has no configuration yet, so its hosts have no numbers: run `bumpless site create`")
+		return "", errors.New("the cluster has no configuration yet, so its hosts have no numbers: run " +
+			"`bumpless site create`")
 	}
 	site, err := config.Parse("the configuration", []byte(shown.Text))
 	if err != nil {

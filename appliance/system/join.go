@@ -28,7 +28,8 @@ func (m *machine) converse(ctx context.Context, d console.Dialogue, args []strin
 	return m.setUp(ctx, &newHost{out: d, words: append([]string{"site"}, args...), ask: d.Ask, askSecret: d.AskSecret})
 }
 
-// thenLogIn returns the commands of a machine without a site. Once `site create` or `site join` has made the machine a host,
+// thenLogIn returns the commands of a machine without a site. Once `site create` or `site join` has made the
+// machine a host,
 // the consoles start again and ask for a login. That discards unsent output, so it must follow the audit entry, which
 // can take longer than responseDelay.
 func (m *machine) thenLogIn(commands []console.Command) []console.Command {
@@ -117,7 +118,8 @@ type pendingJoin struct {
 	Answers map[string]string `json:"answers"`
 }
 
-// InstallRelease implements setup.Machine. It asks the questions of `site join` first, so that no user is needed after the
+// InstallRelease implements setup.Machine. It asks the questions of `site join` first, so that no user is needed
+// after the
 // reboot.
 func (n *newHost) InstallRelease(ctx context.Context, token enrolment.Token, offer enrolment.Offer) error {
 	differs := fmt.Sprintf("site %s runs release %s, and this machine runs %s", offer.Local.Site, offer.Release, n.release)

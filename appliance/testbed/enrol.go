@@ -15,7 +15,8 @@ import (
 // The first user of a site that Cluster.CreateSite creates.
 const FirstUser, FirstPassword = "anna", "correct horse battery"
 
-// RunSetup runs `bumpless site create` or `bumpless site join` on a blank host, with the host's settings from the site file.
+// RunSetup runs `bumpless site create` or `bumpless site join` on a blank host, with the host's settings from the
+// site file.
 // It does not start the daemon. If the command fails, the error has its output.
 func (c *Cluster) RunSetup(host string, args ...string) (setup.Result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)

@@ -98,7 +98,8 @@ func (s State) CheckToken(t Token, atMs int64) *Refusal {
 
 // TokenUsed returns the refusal of a token that another machine has used to join as the named host.
 func TokenUsed(host string) *Refusal {
-	return refuse(NotAllowed, "another machine has used this token to join as host %[1]s: run `bumpless host token` on a "+
+	return refuse(NotAllowed, "another machine has used this token to join as host %[1]s: run `bumpless host token` "+
+		"on a "+
 		"server for a new token; if you do not know that machine, run `bumpless host remove %[1]s`", host)
 }
 
@@ -132,7 +133,8 @@ func (s *State) addToken(c AddToken, by Requester) *Refusal {
 	if len(tokens) >= MaxTokens {
 		spent := slices.IndexFunc(tokens, func(t Token) bool { return t.UsedBy != "" || t.Expired(by.AtMs) })
 		if spent < 0 {
-			return refuse(LimitExceeded, "the site has %d unused tokens: run `bumpless host token cancel ID` first", MaxTokens)
+			return refuse(LimitExceeded, "the site has %d unused tokens: run `bumpless host token cancel ID` first",
+				MaxTokens)
 		}
 		tokens = slices.Delete(tokens, spent, spent+1)
 	}

@@ -97,7 +97,8 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join TOKEN",
 		Short: "make this machine a host of a site",
-		Long: "TOKEN comes from `bumpless site create` or `bumpless host token`. Its case and its dashes do not matter.\n" +
+		Long: "TOKEN comes from `bumpless site create` or `bumpless host token`. Its case and its dashes do not " +
+			"matter.\n" +
 			"The command asks for this host's settings, unless it replaces a host. Repeat it after a failure.",
 		Args: cobra.ArbitraryArgs, // a user may type spaces between the groups
 	}
@@ -116,7 +117,8 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 	return c
 }
 
-// setupError returns the error of `site create` or `site join`. After Ctrl-C, the error of the interrupted step would blame
+// setupError returns the error of `site create` or `site join`. After Ctrl-C, the error of the interrupted step
+// would blame
 // the network or the daemon.
 func setupError(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, context.Canceled) {
@@ -125,7 +127,8 @@ func setupError(ctx context.Context, err error) error {
 	return err
 }
 
-// printSetup shows the result of `site create` or `site join`. afterPrepared is the next step if the daemon is not started.
+// printSetup shows the result of `site create` or `site join`. afterPrepared is the next step if the daemon is not
+// started.
 func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 	printf, host := v.Screen.Printf, "host "+r.Host+", a "+r.Role+" of site "+r.Site
 	switch r.Outcome {
@@ -144,7 +147,8 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 		v.printToken(t)
 	}
 	if r.Hosts < 3 && len(r.Tokens) == 0 {
-		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%shost token` on a server, "+
+		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%shost token` on "+
+			"a server, "+
 			"with --witness for a witness.\n", v.Prefix)
 	}
 	if r.Role == "server" && !r.OfflineCA {

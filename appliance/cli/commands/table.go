@@ -57,7 +57,8 @@ func simpleCommands() []simple {
 			"To add the machine again, wipe it and join it with a new token.",
 		call: submits(api.RemoveHost),
 		flags: map[string]string{
-			"discard-disks": "continue even if the host has the only current copy of a guest's local disks (role ENGINEER)",
+			"discard-disks": "continue even if the host has the only current copy of a guest's local disks (role " +
+				"ENGINEER)",
 		},
 	}, {
 		use:   "drill approve ID",

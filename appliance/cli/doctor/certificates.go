@@ -46,9 +46,11 @@ func (m *machine) checkCertificates(context.Context) (found []Finding) {
 			Summary:  err.Error(),
 			Impact:   "the daemon does not start",
 			Remedy: remedy(
-				fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki issue %s HOST --ca-dir DIR`), "+
+				fmt.Sprintf("create the certificate on the machine that has ca.key "+
+					"(`bumpless pki issue %s HOST --ca-dir DIR`), "+
 					"and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir),
-				"run `factory-reset yes` at this host's console, and join with a token from `bumpless host token --replace`"),
+				"run `factory-reset yes` at this host's console, and join with a token from "+
+					"`bumpless host token --replace`"),
 		})
 	}
 	own, err := pki.Load(files.Cert)
@@ -101,7 +103,8 @@ func evaluateCertificate(host string, own, ca *x509.Certificate) []Finding {
 			Severity: Critical,
 			Summary:  fmt.Sprintf("the certificate of host %s is not accepted: %v", host, err),
 			Impact:   "the other hosts reject connections with this host",
-			Remedy: fmt.Sprintf("create a new certificate on the machine that has ca.key: `bumpless pki issue %s HOST --ca-dir DIR`",
+			Remedy: fmt.Sprintf("create a new certificate on the machine that has ca.key: "+
+				"`bumpless pki issue %s HOST --ca-dir DIR`",
 				host),
 		}}
 	}

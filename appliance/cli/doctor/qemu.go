@@ -37,7 +37,8 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 		})
 	}
 	peers := m.serverPeers()
-	return append(append(found, evaluateVersions(here, m.site.QEMUMachines(), peers)...), unreachablePeers("the QEMU", peers)...)
+	return append(append(found, evaluateVersions(here, m.site.QEMUMachines(), peers)...),
+		unreachablePeers("the QEMU", peers)...)
 }
 
 // serverPeers returns the other hosts that can run guests.

@@ -97,7 +97,8 @@ func wantATokenToEndWithItsCreatorsPassword(t *testing.T, c *fakeCluster) {
 	_, err = api.SetPassword.Call(within(t), c.Client(hostA),
 		api.AccountRequest{User: testbed.FirstUser, Password: "the laptop was stolen"})
 	must(t, err)
-	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "site", "join", created.Token.Text, "--host-file",
+	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "site", "join", created.Token.Text,
+		"--host-file",
 		testbed.HostFile, "--defaults", c.SiteFile(), "--name", hostB, "--no-start")
 	wantFailure(t, "a token from before the change of a password", err, "the account that has created it")
 }

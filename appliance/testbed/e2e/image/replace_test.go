@@ -106,7 +106,8 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
 	passed("the cluster is bootstrapped without host-a")
 
-	if output, err := partner.Command(prompt, "host token --replace witness", patience); !strings.Contains(output, "answers") {
+	if output, err := partner.Command(prompt, "host token --replace witness", patience); !strings.Contains(output,
+		"answers") {
 		t.Errorf("host token --replace witness = %s, %v; want a refusal, because the witness answers", output, err)
 	}
 	output, err := partner.Command(prompt, "host token --replace host-a", patience)

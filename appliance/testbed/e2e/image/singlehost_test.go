@@ -40,7 +40,8 @@ func setUpAlone(t *testing.T, m *Machine) {
 	}
 	paste(t, m, "file site.yaml", alone)
 	converse(t, m, "site create alone --name host-a --defaults site.yaml --user anna",
-		"Password: ", password, "Repeat password: ", password, "host-a login: ", "anna", "Password: ", password, alonePrompt)
+		"Password: ", password, "Repeat password: ", password, "host-a login: ", "anna", "Password: ", password,
+		alonePrompt)
 	// Without accounts, the console starts again and needs no login.
 	converse(t, m, "user remove anna --force", "You act as ENGINEER")
 	awaitConsole(t, m, alonePrompt)

@@ -9,7 +9,7 @@ import (
 // Endpoints for backups. Only a server handles them.
 var (
 	CreateBackup = work[BackupRequest]("backup", Route{
-		Name: "backup/create", Effect: EffectOperate,
+		Name: "backup/create", Effect: EffectOperate, Gated: true,
 		Summary: "back up the site, or keep a local backup of one guest on the servers",
 	})
 	ListCopies = watch[BackupRequest, Copy](Route{
@@ -83,7 +83,7 @@ const (
 	FromBackup  = "backup"  // backup:ID, a backup of the site
 	FromLocal   = "local"   // local:ID, a local backup of one guest
 	FromReplica = "replica" // the replica of the guest's disks, although it is outdated
-	FromDisks   = "disks"   // disks:HOST, the images on a server; disks:HOST:FILE first puts back a file that was set aside
+	FromDisks   = "disks"   // disks:HOST, the images on a server; disks:HOST:FILE first puts back a set-aside file
 	FromImage   = "image"   // image:HOST:IMAGE, like disks:HOST, but it first creates a disk from an uploaded image
 )
 
@@ -108,7 +108,7 @@ type Copy struct {
 	AtMs   int64    `json:"at_ms"` // the time of its data, since 1970; 0 if it is unknown
 	Guests []string `json:"guests"`
 	Lacks  []string `json:"lacks,omitempty"` // the guests that a backup could not read
-	// Hosts lists the servers that have it and that answer. It is empty for a backup of the site.
+	// Hosts lists the servers that are known to have it. It is empty for a backup of the site.
 	Hosts []string `json:"hosts,omitempty"`
 	// Bytes is the stored size, including the data that a backup shares with others. It is 0 for a replica.
 	Bytes int64 `json:"bytes"`

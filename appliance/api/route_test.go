@@ -69,7 +69,6 @@ var ungated = map[string]string{
 	"support/collect":       "it only reads logs and state",
 	"alarm/*":               "it changes only the list of alarms",
 	"audit/list":            "it only reads the audit trail",
-	"backup/create":         "it checks the partner itself before it reads each guest, and stops none",
 	"backup/lend-directory": "it only offers a directory",
 	"backup/verify":         "it only reads a backup",
 	"backup/delete":         "it touches no guest",

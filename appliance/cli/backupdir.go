@@ -65,7 +65,8 @@ func (d backupDir) verify(ctx context.Context, _ api.Caller, r api.BackupRequest
 		send(line)
 	})
 	if err = errors.Join(err, b.Complete()); err == nil {
-		send(api.Progress{Text: "verification of backup " + b.ID + ": passed; no record is kept without a site", Final: true})
+		send(api.Progress{Text: "verification of backup " + b.ID + ": passed; no record is kept without a site",
+			Final: true})
 	}
 	return err
 }

@@ -97,7 +97,8 @@ func everySecond(l api.Progress, progress func(api.Progress)) func(int64) {
 
 // verify returns an error unless the image's file still has its hash.
 func (s *Service) verify(i api.Image, progress func(api.Progress)) error {
-	got, err := Hash(s.Path(i), everySecond(api.Progress{Host: s.Self, Text: "verify the image", Total: i.Bytes}, progress))
+	got, err := Hash(s.Path(i),
+		everySecond(api.Progress{Host: s.Self, Text: "verify the image", Total: i.Bytes}, progress))
 	if err == nil && got != i.SHA256 {
 		err = fmt.Errorf("image %s is damaged on host %s: run `bumpless disk delete %[1]s`, and upload it again", i.Name,
 			s.Self)
@@ -149,7 +150,9 @@ func (s *Service) copyToServers(ctx context.Context, _ api.Caller, r api.ImageRe
 }
 
 // supply copies an image of this host to a server that lacks it.
-func (s *Service) supply(ctx context.Context, host string, i api.Image, dryRun bool, progress func(api.Progress)) error {
+func (s *Service) supply(
+	ctx context.Context, host string, i api.Image, dryRun bool, progress func(api.Progress),
+) error {
 	if host == s.Self {
 		return nil
 	}
@@ -163,7 +166,8 @@ func (s *Service) supply(ctx context.Context, host string, i api.Image, dryRun b
 		err = s.copyTo(ctx, host, i, progress)
 	}
 	if err != nil {
-		return fmt.Errorf("host %s has no image %s yet: %w; repeat the command to resume the transfer", host, i.Name, err)
+		return fmt.Errorf("host %s has no image %s yet: %w; repeat the command to resume the transfer",
+			host, i.Name, err)
 	}
 	return nil
 }
@@ -182,5 +186,6 @@ func (s *Service) copyTo(ctx context.Context, host string, i api.Image, progress
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
 	pacer := rpc.Pace(to.Socket, at, s.Config.Current().Links)
 	defer pacer.Close()
-	return Send(to, i, s.Path(i), everySecond(api.Progress{Host: host, Text: "receive the image", Total: i.Bytes}, progress))
+	return Send(to, i, s.Path(i),
+		everySecond(api.Progress{Host: host, Text: "receive the image", Total: i.Bytes}, progress))
 }

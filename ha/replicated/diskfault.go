@@ -52,7 +52,8 @@ func (f *DiskFault) Remedy(guest string) string {
 	if f.Kind == ImageIOError {
 		return "check that host's storage"
 	}
-	return fmt.Sprintf("put the current image back, or restore one and run `bumpless restore %s disks:%s`", guest, f.Host)
+	return fmt.Sprintf("put the current image back, or restore one and run `bumpless restore %s disks:%s`",
+		guest, f.Host)
 }
 
 // ReportDiskFault is a host's report that its image of one of a guest's local disks cannot be used, or that all of its

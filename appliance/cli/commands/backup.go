@@ -135,7 +135,8 @@ func (v *Runner) verifyBackupCommand(files BackupFiles) *cobra.Command {
 }
 
 func (v *Runner) deleteBackupCommand(files BackupFiles) *cobra.Command {
-	c := &cobra.Command{Use: "delete COPY", Short: "delete a backup, and free its space (role ENGINEER)", Args: AtMost("COPY")}
+	c := &cobra.Command{Use: "delete COPY", Short: "delete a backup, and free its space (role ENGINEER)",
+		Args: AtMost("COPY")}
 	r := v.newBackupRequest(c, api.DeleteBackup.Route, files)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		r.Copy = api.NewCopyName(args...)

@@ -262,9 +262,11 @@ func (s *Service) openCapture(
 	return ctx, capture, note, removed, nil
 }
 
-// freezeAndOpen fixes the content of a running guest's disks. If the guest has a guest agent, its file systems are frozen
-// meanwhile, for at most its downtime budget. note tells the user whether they were.
-func (s *Service) freezeAndOpen(ctx context.Context, g replicated.Guest) (capture *diskview.Capture, note string, err error) {
+// freezeAndOpen captures a running guest's disks. If the guest has a guest agent, its file systems are frozen
+// meanwhile, for at most its downtime budget. note states for the user whether they were.
+func (s *Service) freezeAndOpen(
+	ctx context.Context, g replicated.Guest,
+) (capture *diskview.Capture, note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	open := func() (err error) {

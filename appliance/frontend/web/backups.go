@@ -15,7 +15,8 @@ func init() {
 	addConfirmed("/backups/restore", "Restore the guest",
 		backupAction(api.Restore, "The guest is stopped, and loses everything that it has written since the backup."))
 	addConfirmed("/backups/delete", "Delete the backup", backupAction(api.DeleteBackup, "This cannot be undone."))
-	addAction("/backups/verify", func(r *request) (result, error) { return backupAction(api.VerifyBackup, "")(r, false) })
+	addAction("/backups/verify",
+		func(r *request) (result, error) { return backupAction(api.VerifyBackup, "")(r, false) })
 }
 
 // loadBackups returns the backups, the newest first.

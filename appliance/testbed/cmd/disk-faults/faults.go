@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/faultdisk"
 )
@@ -310,6 +312,19 @@ func (s *site) restart() error {
 	return inSequence(s.command("guest", "restart", guest, "--now"), func() error { return s.awaitBoot(boot) })
 }
 
+// deleteSetAside deletes the images that restores have set aside, which would fill the disks of a long campaign.
+func (s *site) deleteSetAside() error {
+	ctx, cancel := context.WithTimeout(context.Background(), api.CallTimeout)
+	defer cancel()
+	images, err := api.ListDisks.Call(ctx, s.Client(s.primary), api.ListDisksRequest{Guest: guest})
+	for _, i := range images {
+		if i.State == api.DiskSetAside {
+			err = errors.Join(err, s.do("disk", "delete", i.Host, i.Path, "--yes"))
+		}
+	}
+	return err
+}
+
 // restoreAfter takes a backup, lets the guest change its server, and restores the backup there.
 func restoreAfter(change func(*site) error) func(*site) error {
 	return func(s *site) error {
@@ -342,7 +357,7 @@ func restoreAfter(change func(*site) error) func(*site) error {
 				return s.settle()
 			},
 		)
-		removed := s.do("backup", "delete", "local:1")
+		removed := errors.Join(s.do("backup", "delete", "local:1"), s.deleteSetAside())
 		if removed != nil {
 			return errors.New(errors.Join(err, removed).Error()) // not a refusal
 		}

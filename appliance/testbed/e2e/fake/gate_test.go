@@ -53,12 +53,13 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 		api.Move.Route:               {"guest": guest1, "to": hostB},
 		api.StopGuest.Route:          {"guest": guest1},
 		api.RestartGuest.Route:       {"guest": guest1},
+		api.CreateBackup.Route:       {"guest": guest1},
 		api.Drain.Route:              {"host": hostA},
 		api.RunDrill.Route:           {"kind": "link", "target": hostA},
 		api.RunDisruptiveDrill.Route: {"kind": "failover", "target": guest1},
 	}
 	var all sync.WaitGroup
-	var drilling sync.Mutex // a host checks one drill at a time
+	var operating sync.Mutex // a host checks one drill or backup at a time
 	for _, route := range api.Routes() {
 		// Revoking a certificate that is in use always needs --force, so it is tested separately below. A restore needs
 		// a backup, so TestE2EGuestIsBackedUpWhileItWritesAndIsRestored tests its refusal.
@@ -74,9 +75,9 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 			must(t, err)
 			all.Go(func() {
 				var err error
-				if conn := c.Client(hostB); strings.HasPrefix(route.Name, "drill/") {
-					drilling.Lock()
-					defer drilling.Unlock()
+				if conn := c.Client(hostB); route.Operation != "" {
+					operating.Lock()
+					defer operating.Unlock()
 					err = conn.Watch(t.Context(), route, request, func([]byte) error { return nil })
 				} else {
 					_, err = conn.Call(t.Context(), route, request)

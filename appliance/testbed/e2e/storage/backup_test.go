@@ -122,7 +122,6 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	l.fails(hostB, "nothing was changed", "restore", "vm", "backup", "--backup-key", l.key, "--force")
 	must(t, os.WriteFile(largest, intact, 0o600))
 	l.configure(func(s *config.Site) { s.Guests[0].RedundancyGroup = "bay" })
-	l.fails(hostB, "no partner", "backup", "create", "vm")
 	l.fails(hostB, "no partner", "restore", "vm", "backup", "--backup-key", l.key)
 	if g := l.await(hostA, "vm", "still runs", labRuns); g.Epoch != first.Epoch || !l.reads(hostA, "vm", late, 0x22) {
 		t.Fatalf("the guest has epoch %d after a drill and two rejected restores; want %d, with its data",

@@ -18,6 +18,12 @@
 // that fails raises the alarm service.failed and is restarted. At shutdown the daemon waits for all services,
 // for at most half of the watchdog's timeout, and logs those that are still running.
 //
+// # Requests, waiting and reports
+//
+// A user's request that results in a Raft command goes through cluster.Member.Do; an edit of the configuration goes
+// through changeConfig in package control. A part waits for the cluster state or the leader with loop.Loop.Await. The
+// status is made from the reports that arrive with the pings, and shows an outdated report as unknown.
+//
 // # Configuration
 //
 // Package siteconfig publishes the configuration as a config.Live. A part reads Live.Current each time it

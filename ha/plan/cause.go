@@ -31,13 +31,6 @@ const (
 	CauseFailover   Cause = "failover"    // the host was lost, or cannot start the guest again
 )
 
-// Causes lists all causes.
-var Causes = []Cause{
-	CauseUser, CauseDrill,
-	CauseDrain, CauseEvacuation, CauseSeparate, CauseRestore, CauseRelieve, CauseSpread,
-	CauseFirstStart, CauseRestart, CauseCrash, CausePanic, CauseHang, CauseLeaseLost, CauseHostReboot, CauseFailover,
-}
-
 // Unplanned reports whether a start with this cause follows the loss of an instance that was meant to keep running.
 func (c Cause) Unplanned() bool {
 	return c == CauseCrash || c == CausePanic || c == CauseHang || c == CauseLeaseLost || c == CauseHostReboot ||

@@ -525,3 +525,6 @@ func TestASnapshotRestoresTheSameState(t *testing.T) {
 		t.Errorf("after a restart the state has %d hosts; want %d", len(got.Hosts), len(want.Hosts))
 	}
 }
+
+// votes reports whether this replica is a voter.
+func (r *replica) votes() bool { return suffrage(r.servers(), r.self) == voter }

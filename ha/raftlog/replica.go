@@ -182,9 +182,6 @@ func servers(r *raft.Raft) []raft.Server {
 	return future.Configuration().Servers
 }
 
-// votes reports whether this replica is a voter.
-func (r *replica) votes() bool { return suffrage(r.servers(), r.self) == voter }
-
 type membership int
 
 const (

@@ -57,10 +57,10 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	return nil
 }
 
-// noteConditions updates Host.ConditionIndex after a command that was applied to the state before.
-func (s *State) noteConditions(before State) {
+// noteConditions updates Host.ConditionIndex after a command that was applied to the state prev.
+func (s *State) noteConditions(prev State) {
 	for name, h := range s.Hosts {
-		if was := before.Hosts[name]; h.Service != was.Service || h.Health.State != was.Health.State {
+		if was := prev.Hosts[name]; h.Service != was.Service || h.Health.State != was.Health.State {
 			h.ConditionIndex = s.Index
 			s.Hosts[name] = h
 		}

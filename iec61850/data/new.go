@@ -16,9 +16,6 @@ func NewInt(n int64) Value { return Value{Kind: Integer, Int: n} }
 // NewUint returns an Unsigned.
 func NewUint(n uint64) Value { return Value{Kind: Unsigned, Uint: n} }
 
-// NewFloat returns a Float of single precision.
-func NewFloat(f float32) Value { return Value{Kind: Float, Float: float64(f)} }
-
 // NewText returns a VisibleString.
 func NewText(s string) Value { return Value{Kind: VisibleString, Text: s} }
 

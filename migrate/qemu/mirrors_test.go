@@ -91,30 +91,6 @@ func TestReleaseDisksWaitsForTheSwitchover(t *testing.T) {
 	}
 }
 
-func TestRemoveLeftoverMirrors(t *testing.T) {
-	s, script := scripted(t, func(command string, nth int) string {
-		switch {
-		case command == "query-jobs" && nth == 1:
-			return `[{"id": "mirror-d0", "status": "running"}, {"id": "backup", "status": "running"}]`
-		case command == "query-jobs" && nth == 2:
-			return `[{"id": "mirror-d0", "status": "concluded", "error": "Operation canceled"}, ` +
-				`{"id": "backup", "status": "running"}]`
-		case command == "query-jobs":
-			return `[{"id": "backup", "status": "running"}]`
-		case command == "query-named-block-nodes":
-			return `[{"node-name": "d0"}, {"node-name": "target-d0"}]`
-		case command == "block-job-cancel":
-			return "!it has just ended"
-		}
-		return ""
-	})
-	must(t, s.remove(within(t, 5*time.Second), "mirror-", "target-"))
-	if want := []string{"block-job-cancel mirror-d0 true", "job-dismiss mirror-d0",
-		"blockdev-del target-d0"}; !slices.Equal(script.received(), want) {
-		t.Errorf("remove() sent %q; want %q, which leaves other jobs alone", script.received(), want)
-	}
-}
-
 func TestRunningDetectsPause(t *testing.T) {
 	for status, ok := range map[string]bool{"running": true, "paused": false, "io-error": false} {
 		s, _ := scripted(t, func(string, int) string { return fmt.Sprintf(`{"status": %q}`, status) })

@@ -14,8 +14,6 @@ import (
 	"bumpless/watchdog/health"
 )
 
-const patience = 5 * time.Second
-
 // newTestMember returns a Member without a Raft log or peers.
 func newTestMember(t *testing.T) *Member {
 	timing := agent.DefaultTiming()

@@ -70,7 +70,7 @@ const wakeInterval = 10 * time.Second
 // WakeForQuorum switches on a sleeping host that has kept its vote, whenever this host has known no leader for longer
 // than a lease. It runs on every host until ctx ends, because there is no leader to do it.
 func (fs *Fences) WakeForQuorum(ctx context.Context) error {
-	for due := time.Now().Add(wakeInterval); clock.Pause(ctx, time.Second); {
+	for due := time.Now().Add(wakeInterval); clock.Tick(ctx, time.Second); {
 		if fs.Leader() != "" {
 			due = time.Now().Add(config.Ms(fs.Config.Current().Timing.LeaseMs))
 		}

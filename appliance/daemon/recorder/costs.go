@@ -24,7 +24,7 @@ const (
 // It returns when ctx ends.
 func (r *Recorder) PublishCosts(ctx context.Context) {
 	newest, resets := "", map[string]int64{}
-	for clock.Pause(ctx, costsInterval) {
+	for clock.Tick(ctx, costsInterval) {
 		list := r.Store.List()
 		sinceMs := map[string]int64{}
 		for name, g := range r.Loop.State().Guests {

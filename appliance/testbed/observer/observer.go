@@ -32,8 +32,7 @@ type Observer struct {
 	Clock func(time.Time) time.Time
 
 	mu     sync.Mutex
-	seen   map[string][]Sighting // by gocbRef
-	frames int
+	seen   map[string][]Sighting  // by gocbRef
 	conns  map[string]*ether.Conn // by port
 	failed error
 }
@@ -102,7 +101,6 @@ func (o *Observer) listen(c *ether.Conn, source string) {
 func (o *Observer) add(guest string, s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.frames++
 	if len(o.seen[guest]) < maxSightings {
 		o.seen[guest] = append(o.seen[guest], s)
 	}
@@ -133,13 +131,6 @@ func (o *Observer) Err() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.failed
-}
-
-// Frames returns the number of frames observed from all guests.
-func (o *Observer) Frames() int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.frames
 }
 
 // Last returns the guest's latest sighting, and whether there is one.

@@ -30,16 +30,10 @@ type Options struct {
 // Host is an emulated server that runs Xen.
 type Host struct {
 	Name string
-	// Address is where this machine reaches the host's command server. Other hosts use Inside(Address).
+	// Address is where this machine reaches the host's command server.
 	Address string
 	process *exec.Cmd
 	gone    chan struct{}
-}
-
-// Inside translates a loopback address of this machine into the address at which an emulated host reaches it.
-func Inside(address string) string {
-	_, port, _ := net.SplitHostPort(address)
-	return net.JoinHostPort("10.0.2.2", port)
 }
 
 // Command lines of Xen and of dom0's kernel. They disable mitigations and checks of the emulated CPU's features.

@@ -100,7 +100,7 @@ func TestHostDeviceIsPassedThrough(t *testing.T) {
 	}
 }
 
-// The first port's tap must keep the name that earlier releases gave it.
+// The first port's tap must keep its name, by which a new daemon finds the port of a running guest.
 func TestEachPortHasItsOwnTap(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: "/run/x"}}
 	if a, b := r.Tap("g", 1, 0), r.Tap("g", 1, 1); a == b || a != vm.TapName("g.1") || len(b) > 15 {

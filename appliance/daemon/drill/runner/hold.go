@@ -123,7 +123,7 @@ func (c *Runner) endDrill(ctx context.Context, number uint64) {
 // were started by a previous daemon, or taken over by this host as the leader. It returns when ctx ends.
 func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 	led := clock.Now()
-	for clock.Pause(ctx, time.Second) {
+	for clock.Tick(ctx, time.Second) {
 		if c.Raft.Leader() != "" {
 			led = clock.Now()
 		} else if clock.Now()-led > replicated.DrillSilence {

@@ -14,7 +14,7 @@ import (
 
 // funcs holds the functions of all templates.
 var funcs = template.FuncMap{
-	"mark":     mark,
+	"symbol":   symbol,
 	"when":     when,
 	"prose":    prose,
 	"sentence": sentence,
@@ -25,12 +25,12 @@ var funcs = template.FuncMap{
 }
 
 const (
-	circle   = `<circle cx="10" cy="10" r="8"/>`
-	markForm = `<svg class="mark %s" viewBox="0 0 20 20" role="img" aria-label="%s">%s</svg>`
+	circle     = `<circle cx="10" cy="10" r="8"/>`
+	symbolForm = `<svg class="symbol %s" viewBox="0 0 20 20" role="img" aria-label="%s">%s</svg>`
 )
 
-// marks holds the label and the drawing of each mark. A priority has a shape and a number as well as a colour.
-var marks = map[string][2]string{
+// symbols holds the label and the drawing of each symbol. A priority has a shape and a number as well as a colour.
+var symbols = map[string][2]string{
 	"urgent":  {"Urgent", `<rect x="1.5" y="1.5" width="17" height="17" rx="2"/><text x="10" y="14">1</text>`},
 	"high":    {"High priority", `<path d="M10 1.5 19.3 18H.7z"/><text x="10" y="16">2</text>`},
 	"low":     {"Low priority", `<path d="M10 .5 19.5 10 10 19.5.5 10z"/><text x="10" y="14">3</text>`},
@@ -40,13 +40,13 @@ var marks = map[string][2]string{
 	"unknown": {"Unknown", `<circle cx="10" cy="10" r="8" stroke-dasharray="2 3"/><text x="10" y="14">?</text>`},
 }
 
-// mark returns the symbol of a priority or a state. It returns the symbol "unknown" for a name that marks lacks.
-func mark(kind any) template.HTML {
+// symbol returns the symbol of a priority or a state. It returns the symbol "unknown" for a name that symbols lacks.
+func symbol(kind any) template.HTML {
 	name := fmt.Sprint(kind)
-	if _, known := marks[name]; !known {
+	if _, known := symbols[name]; !known {
 		name = "unknown"
 	}
-	return template.HTML(fmt.Sprintf(markForm, name, marks[name][0], marks[name][1]))
+	return template.HTML(fmt.Sprintf(symbolForm, name, symbols[name][0], symbols[name][1]))
 }
 
 // when shows a time in milliseconds since 1970, in UTC. It leaves out today's date.
@@ -86,7 +86,7 @@ func prose(text string) template.HTML {
 
 // firstWords lists the words that sentence capitalises. Any other word could be a name, whose case matters.
 var firstWords = strings.Fields("a all an another at both cannot each every guest guests host hosts if it its no none " +
-	"not nothing one only the there this too your bay acknowledged: shelved: unshelved: without would move")
+	"not nothing one only the there this too your bay acknowledged: shelved: unshelved: without would move dry")
 
 // sentence is like prose, and turns a message of the daemon into a sentence.
 func sentence(text string) template.HTML {

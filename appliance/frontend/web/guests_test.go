@@ -204,7 +204,7 @@ func TestOldDataIsNotShownAsHealthy(t *testing.T) {
 		for _, fresh := range []bool{true, false} {
 			page, err := execute(name, "main",
 				frame{View: &v, Fresh: fresh, Data: guestPage{Guest: v.Guests[1], Streams: v.Streams}})
-			for _, text := range append(texts, "mark fine") {
+			for _, text := range append(texts, "symbol fine") {
 				if err != nil || strings.Contains(page, text) != fresh {
 					t.Errorf("%s (fresh: %v) contains %q: %v, %v", name, fresh, text, !fresh, err)
 				}

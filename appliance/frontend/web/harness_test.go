@@ -229,7 +229,7 @@ func (r response) text() string {
 	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(r.Body, ""))), " ")
 }
 
-var tags = regexp.MustCompile(`(?s)<svg class="mark.*?</svg>|<[^>]*>`)
+var tags = regexp.MustCompile(`(?s)<svg class="symbol.*?</svg>|<[^>]*>`)
 
 // tokenConn authenticates each request as the daemon does.
 type tokenConn struct {

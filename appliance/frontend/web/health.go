@@ -14,7 +14,7 @@ func init() {
 	addAction("/health/accept", acceptFinding)
 	addPage(page{Path: "/streams", Template: "streams", Section: "Streams", Live: true})
 	addFuncs(template.FuncMap{
-		"healthMark": markOfHealth, "streamMark": markOfStream, "milliseconds": api.Milliseconds,
+		"healthSymbol": symbolOfHealth, "streamSymbol": symbolOfStream, "milliseconds": api.Milliseconds,
 		"findingID": func(host string, f health.Finding) string {
 			return hex.EncodeToString([]byte(host + " " + f.Source + " " + f.Component + " " + f.Rule))
 		},
@@ -24,7 +24,7 @@ func init() {
 	})
 }
 
-func markOfHealth(state health.State, fresh bool) string {
+func symbolOfHealth(state health.State, fresh bool) string {
 	switch {
 	case state == health.Failing || state == health.Degraded:
 		return "caution"
@@ -34,7 +34,7 @@ func markOfHealth(state health.State, fresh bool) string {
 	return "unknown"
 }
 
-func markOfStream(s api.StreamStatus, fresh bool) string {
+func symbolOfStream(s api.StreamStatus, fresh bool) string {
 	switch {
 	case !fresh || s.State == "unknown":
 		return "unknown"

@@ -20,7 +20,7 @@ func init() {
 	addAction("/operations/{id}/cancel", func(r *request) (result, error) {
 		return accepted(api.CancelOperation.Call(r.Context(), r.Conn, api.CancelRequest{ID: r.PathValue("id")}))
 	})
-	addFuncs(template.FuncMap{"operationPath": operationPath, "operationMark": operationMark})
+	addFuncs(template.FuncMap{"operationPath": operationPath, "operationSymbol": operationSymbol})
 }
 
 // perform begins an operation, and returns a result that leads to its page. If in is a dry run, the result has its
@@ -105,12 +105,12 @@ func operationPath(o api.Operation) string {
 	return "/operations/" + url.PathEscape(o.ID)
 }
 
-func operationMark(s api.OperationState) marked {
+func operationSymbol(s api.OperationState) labelled {
 	switch s {
 	case api.OperationRunning:
-		return marked{"busy", "In progress"}
+		return labelled{"busy", "In progress"}
 	case api.OperationSucceeded:
-		return marked{"fine", "Finished"}
+		return labelled{"fine", "Finished"}
 	}
-	return marked{"caution", capital(string(s))}
+	return labelled{"caution", capital(string(s))}
 }

@@ -42,7 +42,7 @@ type overview struct {
 }
 
 // verdict answers the question whether a server may be lost now.
-type verdict struct{ Mark, Headline, Detail string }
+type verdict struct{ Symbol, Headline, Detail string }
 
 // diagramRow is a bay, or a guest that belongs to no bay.
 type diagramRow struct {
@@ -70,13 +70,13 @@ type port struct{ Name, State string }
 type guestTile struct {
 	Guest, State string
 	Replica      bool
-	// Mark is "" if the guest needs no attention.
-	Mark string
+	// Symbol is "" if the guest needs no attention.
+	Symbol string
 }
 
 type lossSummary struct {
-	Host, Mark, Reason string
-	Lines              []lossLine
+	Host, Symbol, Reason string
+	Lines                []lossLine
 }
 
 // lossLine groups the guests that would have the same outcome.
@@ -128,8 +128,8 @@ func (r diagramRow) has(g api.Guest) bool {
 	return r.Name == g.Name
 }
 
-// Mark returns the symbol of a bay's state.
-func (r diagramRow) Mark() string {
+// Symbol returns the symbol of a bay's state.
+func (r diagramRow) Symbol() string {
 	switch r.Bay.State {
 	case api.GroupProtected:
 		return "fine"
@@ -232,17 +232,18 @@ func tileOf(v *api.View, g api.Guest) guestTile {
 			t.State = "Running, unsupervised"
 		}
 	case api.GuestMoving:
-		t.State, t.Mark = "Moving to "+g.MoveTo, "busy"
+		t.State, t.Symbol = "Moving to "+g.MoveTo, "busy"
 	case api.GuestStarting, api.GuestStopping:
-		t.State, t.Mark = capital(string(state)), "busy"
+		t.State, t.Symbol = capital(string(state)), "busy"
 	case api.GuestStopped:
 		t.State = "Stopped"
 	case "unknown":
-		t.State, t.Mark = "Unknown", "unknown"
+		t.State, t.Symbol = "Unknown", "unknown"
 	default:
-		t.State, t.Mark = capital(strings.ReplaceAll(string(state), "-", " ")), "caution"
+		t.State, t.Symbol = capital(strings.ReplaceAll(string(state), "-", " ")), "caution"
 	}
-	t.Mark = cmp.Or(string(priorityOf(v.Alarms, func(a api.Alarm) bool { return a.Subject.Guest == g.Name })), t.Mark)
+	priority := priorityOf(v.Alarms, func(a api.Alarm) bool { return a.Subject.Guest == g.Name })
+	t.Symbol = cmp.Or(string(priority), t.Symbol)
 	return t
 }
 
@@ -250,20 +251,20 @@ func replicaTile(g api.Guest, reachable bool) guestTile {
 	t := guestTile{Guest: g.Name, Replica: true, State: capital(g.Replica.State())}
 	switch {
 	case !reachable:
-		t.State, t.Mark = "Unknown", "unknown"
+		t.State, t.Symbol = "Unknown", "unknown"
 	case !g.Replica.Usable():
-		t.Mark = "caution"
+		t.Symbol = "caution"
 	}
 	return t
 }
 
 func summariseLoss(loss plan.Loss) *lossSummary {
-	s := &lossSummary{Host: loss.Host, Mark: "caution", Reason: loss.Reason}
+	s := &lossSummary{Host: loss.Host, Symbol: "caution", Reason: loss.Reason}
 	switch {
 	case loss.Host == "" || loss.Gap == plan.GapUnknown:
-		s.Mark, s.Reason = "unknown", cmp.Or(s.Reason, "the consequences are unknown")
+		s.Symbol, s.Reason = "unknown", cmp.Or(s.Reason, "the consequences are unknown")
 	case loss.Tolerated:
-		s.Mark = "fine"
+		s.Symbol = "fine"
 	}
 	for _, f := range loss.Guests {
 		line := lossLine{Bad: f.Gap != ""}
@@ -300,7 +301,7 @@ func verdictOf(v *api.View) verdict {
 		return verdict{"urgent", "The site has no leader.", "no guest can fail over until most hosts reach each other"}
 	}
 	var can, cannot []string
-	d := verdict{Mark: "caution"}
+	d := verdict{Symbol: "caution"}
 	for _, loss := range v.IfLost {
 		switch {
 		case !v.Reaches(loss.Host):
@@ -325,9 +326,9 @@ func verdictOf(v *api.View) verdict {
 	switch {
 	case d.Detail != "":
 	case v.Redundancy.Redundant && len(can) > 0 && len(v.Groups) > 0:
-		d.Mark, d.Detail = "fine", "every bay is protected, and the site is fully redundant"
+		d.Symbol, d.Detail = "fine", "every bay is protected, and the site is fully redundant"
 	case v.Redundancy.Redundant && len(can) > 0:
-		d.Mark, d.Detail = "fine", "the site is fully redundant"
+		d.Symbol, d.Detail = "fine", "the site is fully redundant"
 	case len(v.Redundancy.Reasons) > 0 && v.Redundancy.Reasons[0].Code == api.RedundancyLANDown:
 		lan := v.Redundancy.Reasons[0].Subject
 		d.Detail = "the site is not fully redundant: " + lan.Host + " does not answer on " + lan.Component
@@ -337,11 +338,11 @@ func verdictOf(v *api.View) verdict {
 		d.Detail = v.Redundancy.Missing()
 	}
 	degraded := slices.IndexFunc(v.Groups, func(g api.GroupStatus) bool { return g.State != api.GroupProtected })
-	if d.Mark == "fine" && degraded >= 0 {
-		d.Mark, d.Detail = "caution", "bay "+v.Groups[degraded].Name+" is degraded: "+v.Groups[degraded].Reason
+	if d.Symbol == "fine" && degraded >= 0 {
+		d.Symbol, d.Detail = "caution", "bay "+v.Groups[degraded].Name+" is degraded: "+v.Groups[degraded].Reason
 	}
 	if len(v.Alarms) > 0 && v.Alarms[0].Priority == api.PriorityUrgent {
-		d.Mark, d.Detail = "urgent", "an urgent alarm is active: "+v.Alarms[0].Text
+		d.Symbol, d.Detail = "urgent", "an urgent alarm is active: "+v.Alarms[0].Text
 	}
 	return d
 }
@@ -349,8 +350,8 @@ func verdictOf(v *api.View) verdict {
 // baysAtRisk returns the verdict for a site with a bay that is not known to be protected.
 func baysAtRisk(v *api.View) (_ verdict, found bool) {
 	for _, c := range []struct {
-		state          api.GroupState
-		mark, headline string
+		state            api.GroupState
+		symbol, headline string
 	}{
 		{api.GroupUnprotected, "urgent", "Nothing protects %s."},
 		{api.GroupUnknown, "unknown", "The protection of %s is unknown."},
@@ -358,10 +359,10 @@ func baysAtRisk(v *api.View) (_ verdict, found bool) {
 		bays := slices.DeleteFunc(slices.Clone(v.Groups), func(g api.GroupStatus) bool { return g.State != c.state })
 		switch {
 		case len(bays) == 1:
-			return verdict{c.mark, fmt.Sprintf(c.headline, "bay "+bays[0].Name), bays[0].Reason}, true
+			return verdict{c.symbol, fmt.Sprintf(c.headline, "bay "+bays[0].Name), bays[0].Reason}, true
 		case len(bays) > 1:
 			detail := "bay " + bays[0].Name + ": " + bays[0].Reason
-			return verdict{c.mark, fmt.Sprintf(c.headline, api.Count(len(bays), "bay")), detail}, true
+			return verdict{c.symbol, fmt.Sprintf(c.headline, api.Count(len(bays), "bay")), detail}, true
 		}
 	}
 	return verdict{}, false

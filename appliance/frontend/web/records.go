@@ -30,10 +30,10 @@ func init() {
 		return done, err
 	})
 	addRaw("GET /export-records", exportRecords)
-	addFuncs(template.FuncMap{"verdictMark": markOfVerdict})
+	addFuncs(template.FuncMap{"verdictSymbol": symbolOfVerdict})
 }
 
-func markOfVerdict(v audit.Verdict) string {
+func symbolOfVerdict(v audit.Verdict) string {
 	switch v {
 	case audit.Passed:
 		return "fine"

@@ -38,7 +38,7 @@ func TestTheHeadlineAnswersWhetherAServerMayBeLost(t *testing.T) {
 	} {
 		v := sampleView()
 		c.change(&v)
-		if d := verdictOf(&v); !strings.HasPrefix(d.Mark+" "+d.Headline+" "+d.Detail, c.want) {
+		if d := verdictOf(&v); !strings.HasPrefix(d.Symbol+" "+d.Headline+" "+d.Detail, c.want) {
 			t.Errorf("verdictOf() = %+v; want %s", d, c.want)
 		}
 	}
@@ -97,11 +97,11 @@ func TestThePagesWorkBeforeTheFirstView(t *testing.T) {
 
 func TestAnAlarmAppearsLiveAndIsMarkedAsTheUser(t *testing.T) {
 	h := newHarness(t)
-	mark := func(_ context.Context, by api.Caller, r api.HandleAlarmsRequest) (api.Accepted, error) {
+	handle := func(_ context.Context, by api.Caller, r api.HandleAlarmsRequest) (api.Accepted, error) {
 		return api.Accepted{Text: fmt.Sprintf("%s by %s for %d:", r.ID, by.Name, r.ForMs), Plan: []string{r.Subject}}, nil
 	}
-	api.Handle(h.mux, api.AcknowledgeAlarms, mark)
-	api.Handle(h.mux, api.ShelveAlarms, mark)
+	api.Handle(h.mux, api.AcknowledgeAlarms, handle)
+	api.Handle(h.mux, api.ShelveAlarms, handle)
 	b := h.logIn(api.Operator)
 	next := b.events("/alarms")
 	b.awaitText(next, "No alarm needs")

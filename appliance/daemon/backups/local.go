@@ -8,10 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/api"
 	"bumpless/appliance/backup"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/ha/replicated"
 )
 
@@ -40,11 +39,10 @@ func (s *Service) serveLocal(context.Context, api.Caller, api.Nothing) (func(io.
 
 // checkSpace returns an error unless dir has room for another blob.
 func checkSpace(dir string) error {
-	var fsys unix.Statfs_t
-	if err := unix.Statfs(dir, &fsys); err != nil {
+	free, total, err := diskspace.Of(dir)
+	if err != nil {
 		return err
 	}
-	free, total := int64(fsys.Bavail)*fsys.Bsize, int64(fsys.Blocks)*fsys.Bsize
 	if reserve := min(reserveBytes, total/4); free-backup.ChunkBytes < reserve {
 		return fmt.Errorf("there is no room for the backup, because %d MiB must stay free: "+
 			"free some space with `bumpless backup delete` or `bumpless disk delete`", reserve>>20)

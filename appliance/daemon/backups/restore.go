@@ -16,7 +16,6 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/replicated"
@@ -454,12 +453,7 @@ func (o *operation) stop(ctx context.Context, name string, temporary bool) error
 
 // await reports whether the cluster state meets a condition within the time limit.
 func (o *operation) await(ctx context.Context, limit time.Duration, ok func(replicated.State) bool) bool {
-	for end := time.Now().Add(limit); !ok(o.Cluster.NewestState(ctx)); {
-		if time.Now().After(end) || !clock.Pause(ctx, 100*time.Millisecond) {
-			return false
-		}
-	}
-	return true
+	return ok(o.Cluster.NewestState(ctx)) || o.AwaitWithin(ctx, limit, ok)
 }
 
 // restoreGuest makes a stopped guest's restored images its current disks, and restores its firmware state.
@@ -480,7 +474,7 @@ func (o *operation) restoreGuest(ctx context.Context, p *plan, g savedGuest) (er
 func (o *operation) adopt(ctx context.Context, g savedGuest, id string) error {
 	return o.Cluster.Submit(ctx, replicated.Command{
 		Version:    replicated.CommandVersion,
-		By:         replicated.Requester{Name: o.by.Name, Role: o.by.Role, AtMs: time.Now().UnixMilli()},
+		By:         o.by.Requester(),
 		AdoptDisks: &replicated.AdoptDisks{Guest: g.Name, Host: g.host, Reason: "restore of backup " + id},
 	})
 }
@@ -490,7 +484,7 @@ func (o *operation) continueSite(ctx context.Context, saved logInfo) error {
 	now := time.Now()
 	return o.Cluster.Submit(ctx, replicated.Command{
 		Version: replicated.CommandVersion,
-		By:      replicated.Requester{Name: o.by.Name, Role: o.by.Role, AtMs: now.UnixMilli()},
+		By:      o.by.Requester(),
 		ContinueSite: &replicated.ContinueSite{
 			Origin:      saved.Lineage.Origin,
 			Incarnation: saved.Lineage.NextIncarnation(now.Unix()),

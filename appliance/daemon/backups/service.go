@@ -69,6 +69,8 @@ type Deps struct {
 	Instances func() []agent.Observed // returns the instances on this host
 	State     func() replicated.State // returns the cluster state that this host has applied
 	SpecOf    func(config.Guest) vm.Spec
+	// AwaitWithin is loop.Loop.AwaitWithin.
+	AwaitWithin func(context.Context, time.Duration, func(replicated.State) bool) bool
 	// Release stops all replication into this host's replicas of a guest's disks.
 	Release func(ctx context.Context, guest string) error
 	// Firmware returns a guest's UEFI variables and TPM state as package firmware packs them, or nil.

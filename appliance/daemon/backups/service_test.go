@@ -141,6 +141,9 @@ func newBench(t *testing.T, schedule string) *bench {
 	r.Authority = func() *x509.CertPool { return authority }
 	must(t, err)
 	b.Service = New(Deps{
+		AwaitWithin: func(_ context.Context, _ time.Duration, done func(replicated.State) bool) bool {
+			return done(b.state)
+		},
 		Log:         log,
 		Self:        "host-b",
 		Config:      live,

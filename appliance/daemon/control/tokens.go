@@ -153,7 +153,7 @@ func (b *Backend) listTokens(ctx context.Context) ([]api.Token, error) {
 // cancelToken handles api.CancelToken.
 func (b *Backend) cancelToken(ctx context.Context, by api.Caller, r api.CancelTokenRequest) (api.Accepted, error) {
 	return b.changeMembers(ctx, by, api.MemberRequest{DryRun: r.DryRun},
-		func(_ replicated.State, c *replicated.Command) (string, error) {
+		func(c *replicated.Command) (string, error) {
 			c.CancelToken = &replicated.CancelToken{ID: r.ID}
 			return "token " + r.ID + " is cancelled; a host that has joined with it stays a member", nil
 		})

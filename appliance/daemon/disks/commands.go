@@ -79,7 +79,7 @@ func (s *Service) Restore(ctx context.Context, by api.Caller, r api.BackupReques
 	g, known := state.Guests[r.Guest]
 	c := replicated.Command{
 		Version: replicated.CommandVersion,
-		By:      replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+		By:      by.Requester(),
 	}
 	kind, selector := r.Copy.Split()
 	host, source, _ := strings.Cut(selector, ":")

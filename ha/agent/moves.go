@@ -65,7 +65,8 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if m.Phase == replicated.Preparing && c.Status == Running && !s.state.DisksReady(m) {
-		s.local.moves.edit(m.ID).seen = momentAt(s.now) // the daemon ends the move if the copy of the disks makes no progress
+		// The daemon ends the move if the copy of the disks makes no progress.
+		s.local.moves.edit(m.ID).seen = momentAt(s.now)
 	}
 	if s.now-s.local.moves.get(m.ID).seen.at > s.cfg.Timing.PrepareLimit() {
 		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareLimit().String() +
@@ -136,7 +137,8 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 		}
 	case s.anyInstance(g.Name):
 		// The incoming instance is being created, or an old instance is being killed.
-	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) && s.local.guests.get(g.Name).used < m.Epoch &&
+	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) &&
+		s.local.guests.get(g.Name).used < m.Epoch &&
 		s.sourceMayRun(g, m):
 		s.prepare(g, m)
 	case !s.migrationAlive(m.ID):

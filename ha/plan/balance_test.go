@@ -15,8 +15,9 @@ func unbalanced(seed uint64, hosts, guests int, place func(r *rand.Rand, guest i
 	r := rand.New(rand.NewPCG(seed, 3))
 	f := Facts{Now: 100 * time.Hour, LeaderFor: 99 * time.Hour}
 	for i := range hosts {
-		f.Hosts = append(f.Hosts, Host{Name: fmt.Sprintf("h%d", i), Server: true, Service: InService, Contact: true, MemoryMiB: 32 << 10,
-			Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true,
+		f.Hosts = append(f.Hosts, Host{Name: fmt.Sprintf("h%d", i), Server: true, Service: InService, Contact: true,
+			MemoryMiB: 32 << 10,
+			Health:    Health{State: OK}, WellFor: time.Hour, LoadKnown: true,
 			Load: HostLoad{Capacity: Load{CPUs: 16}, Guests: map[string]Load{}}})
 	}
 	for i := range guests {

@@ -12,9 +12,11 @@ import (
 func two(change ...func(*Facts)) Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour, Lease: 3 * time.Second,
 		Hosts: []Host{
-			{Name: "a", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+			{Name: "a", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK},
+				WellFor:   time.Hour,
 				LoadKnown: true},
-			{Name: "b", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+			{Name: "b", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK},
+				WellFor:   time.Hour,
 				LoadKnown: true},
 			{Name: "w", Service: InService, Contact: true}},
 		Guests: []Guest{running("main1", "a", "protection"), running("main2", "b", "protection"),

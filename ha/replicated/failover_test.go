@@ -48,7 +48,8 @@ func TestDefaultPolicyFollowsTheCluster(t *testing.T) {
 		{"no partner", "scada", func(l *log) { l.remove("c") }, plan.Auto},
 		{"one server", "scada", func(l *log) { l.remove("b", "c") }, plan.Pinned},
 		{"two voters", "scada", func(l *log) { l.remove("c", "w") }, plan.Pinned},
-		{"another hypervisor", "scada", func(l *log) { host(l, func(h *HostSpec) { h.Hypervisor = "xen" }) }, plan.Pinned},
+		{"another hypervisor", "scada", func(l *log) { host(l, func(h *HostSpec) { h.Hypervisor = "xen" }) },
+			plan.Pinned},
 		{"too little memory", "scada", func(l *log) { host(l, func(h *HostSpec) { h.MemoryMiB = 512 }) }, plan.Pinned},
 		{"a missing device", "scada", func(l *log) { l.changeSpec("scada", needsCard) }, plan.Pinned},
 		{"a device on both servers", "scada", func(l *log) {

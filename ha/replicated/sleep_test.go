@@ -19,17 +19,22 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 		sleep   plan.Sleep
 		votes   bool
 	}{
-		{"off and on", []Command{save(plan.Emptying), save(plan.Asleep), save(plan.Waking), save("")}, "", plan.InService, "", true},
-		{"it sleeps without a vote", []Command{save(plan.Emptying), save(plan.Asleep)}, "", plan.Maintenance, plan.Asleep, false},
+		{"off and on", []Command{save(plan.Emptying), save(plan.Asleep), save(plan.Waking), save("")}, "",
+			plan.InService, "", true},
+		{"it sleeps without a vote", []Command{save(plan.Emptying), save(plan.Asleep)}, "", plan.Maintenance,
+			plan.Asleep, false},
 		{"not before it is empty", []Command{save(plan.Asleep)}, Stale, plan.InService, "", true},
 		{"a sleeping host is not in service at once", []Command{save(plan.Emptying), save(plan.Asleep), save("")}, Stale,
 			plan.Maintenance, plan.Asleep, false},
 		{"needed before it was empty", []Command{save(plan.Emptying), save("")}, "", plan.InService, "", true},
-		{"an operator resumes it", []Command{save(plan.Emptying), save(plan.Asleep), request(false)}, "", plan.Maintenance, plan.Waking,
+		{"an operator resumes it", []Command{save(plan.Emptying), save(plan.Asleep), request(false)}, "",
+			plan.Maintenance, plan.Waking,
 			true},
-		{"an operator takes it out of service", []Command{save(plan.Emptying), save(plan.Asleep), request(true)}, "", plan.Maintenance,
+		{"an operator takes it out of service", []Command{save(plan.Emptying), save(plan.Asleep), request(true)}, "",
+			plan.Maintenance,
 			"", true},
-		{"the leader may not wake a host that an operator drained", []Command{request(true), save("")}, "", plan.Maintenance,
+		{"the leader may not wake a host that an operator drained", []Command{request(true), save("")}, "",
+			plan.Maintenance,
 			"", true},
 		{"nor put that host to sleep", []Command{request(true), save(plan.Emptying)}, Stale, plan.Maintenance, "", true},
 	} {

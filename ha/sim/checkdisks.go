@@ -70,7 +70,8 @@ func (c *checker) refused(h *host, guest string, fault *replicated.DiskFault) {
 // waits checks that a write of an instance that runs without a lease does not wait much longer than its limit.
 func (c *checker) waits(p *proc) {
 	const slack = 3 * time.Second
-	known := p.exemptKnown != 0 && p.h.up() && p.h.d.slow == 0 && c.w.now-max(p.exemptKnown, p.h.d.born, p.h.d.awake) > slack
+	known := p.exemptKnown != 0 && p.h.up() && p.h.d.slow == 0 &&
+		c.w.now-max(p.exemptKnown, p.h.d.born, p.h.d.awake) > slack
 	if p.exempt && known && c.w.now-p.mirror.since > writeLimit+slack {
 		c.fail("a write of %s, which runs without a lease, has waited for %v", p, c.w.now-p.mirror.since)
 	}

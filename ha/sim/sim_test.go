@@ -13,6 +13,14 @@ func TestNoSeedViolatesAnInvariant(t *testing.T) {
 		b.Seeds = 100
 	}
 	r := b.Play()
+	// Few recoveries run a guest under the old log, so play further recoveries until one has.
+	for seed := b.First + b.Seeds; r.Stats.RanUnderOldLog == 0 && seed < 4000; seed++ {
+		if ForSeed(seed).Recovery {
+			more := Batch{First: seed, Seeds: 1}.Play()
+			r.Stats.add(more.Stats)
+			r.Violations = append(r.Violations, more.Violations...)
+		}
+	}
 	for _, v := range r.Violations {
 		t.Errorf("seed %d: %s\nplay it again: make sim SEED=%d TRANSCRIPT=1", v.Seed, v.What, v.Seed)
 	}

@@ -185,7 +185,8 @@ func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 		!strings.Contains(err.Error(), "needs a budget of 630 ms") {
 		t.Errorf("a budget of 500 ms: %v; want a refusal that names the budget", err)
 	}
-	if text := xenBudget(replicated.State{}, g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
+	if text := xenBudget(replicated.State{}, g, a); !strings.Contains(text,
+		"a move to host-b needs 630 ms of its budget of 500 ms") {
 		t.Errorf("xenBudget() = %q; want the budget that the refusal names", text)
 	}
 	g.BudgetMs = 700

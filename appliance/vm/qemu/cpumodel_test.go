@@ -79,7 +79,8 @@ func TestRealQEMUReportsCPUFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &Runner{
-		Store:  vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1", CPU: "max"}, Accel: "tcg"}}},
+		Store: vm.Store{RunDir: dir,
+			Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1", CPU: "max"}, Accel: "tcg"}}},
 		Binary: binary,
 	}
 	c := r.learnCPUs(t.Context(), "10", map[string]vm.Instance{"main1": {Guest: "main1", CPU: "max,-avx"}})

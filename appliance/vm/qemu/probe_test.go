@@ -51,7 +51,8 @@ func TestProbeRejectsOldQEMU(t *testing.T) {
 
 // Memory that an instance has not allocated yet must count as used.
 func TestUnallocatedMemoryIsReserved(t *testing.T) {
-	r := &Runner{Store: vm.Store{RunDir: t.TempDir(), Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{MemoryMiB: 1000}}}}}
+	r := &Runner{Store: vm.Store{RunDir: t.TempDir(),
+		Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{MemoryMiB: 1000}}}}}
 	none, err := r.promisedMiB()
 	if err != nil || none != 0 {
 		t.Errorf("promisedMiB() without instances = %d, %v; want 0", none, err)

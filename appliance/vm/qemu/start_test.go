@@ -90,7 +90,8 @@ func TestFailedStartReportsOutput(t *testing.T) {
 	if err := os.WriteFile(qemu, []byte("#!/bin/sh\necho no such disk >&2\nexit 1\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1"}}}}, Binary: qemu}
+	r := &Runner{Store: vm.Store{RunDir: dir,
+		Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1"}}}}, Binary: qemu}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if err := r.Start(ctx, "main1", 1, false); err == nil || !strings.Contains(err.Error(), "no such disk") {

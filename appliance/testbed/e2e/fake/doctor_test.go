@@ -79,11 +79,11 @@ func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 	on(hostA, "sleep 60 <"+console+" >/dev/null 2>&1 &")
 
 	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
-	// The daemon may or may not have noticed the bridge yet.
-	bridgeAlarms := regexp.MustCompile(`^warning these alarms stand:( bridge\.setup \S+)+$`)
+	// The daemon may or may not have noticed the bridge and the initrd yet.
+	bridgeAlarms := regexp.MustCompile(`^warning these alarms stand:( (bridge\.setup|guest\.no-reserve) \S+)+$`)
 	found = slices.DeleteFunc(found, bridgeAlarms.MatchString)
 	want := []string{
-		"critical guest prot1: open " + initrd,
+		"critical guest prot1: initrd " + initrd,
 		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; packets of 1400 bytes pass",
 		"critical state_dir " + DiskDir + "/state is on a file system that may lose its data at a reboot (tmpfs)",
 		"critical bridge br-bus runs STP with a forward delay of 15s",

@@ -24,37 +24,46 @@ var parts = []string{"ha", "iec61850", "image", "migrate", "watchdog"}
 // layers lists the folders of appliance, from the bottom up, with the other folders that each may import.
 // Only package main, in appliance itself, may import all of them.
 var layers = map[string][]string{
-	"host":       {},
-	"config":     {"host"},
-	"audit":      {"host"},
-	"backup":     {"host", "config", "audit"},
-	"pki":        {"host", "config"},
-	"vm":         {"host", "config"},
-	"api":        {"host", "config", "audit"},
-	"accounts":   {"host", "config", "api"},
-	"enrolment":  {"host", "config", "pki", "api"},
-	"setup":      {"host", "config", "pki", "api", "enrolment"},
-	"stationbus": {"host", "config", "audit", "api"},
-	"diskimage":  {"host", "config", "vm", "api"},
-	"guestadd":   {"host", "config", "vm", "api", "stationbus", "diskimage"},
-	"update":     {"config", "api"},
-	"commission": {"audit", "api"},
-	"support":    {"config", "api"},
-	"login":      {"host", "config", "pki", "api"},
-	"docs":       {},
-	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs", "enrolment"},
+	"host":               {},
+	"config":             {"host"},
+	"evidence":           {"host"},
+	"storage/backup":     {"host", "config", "evidence"},
+	"identity/pki":       {"host", "config"},
+	"vm":                 {"host", "config"},
+	"storage/diskmark":   {"host", "config", "vm"},
+	"storage/capture":    {"host", "config", "vm", "storage/diskmark"},
+	"api":                {"host", "config", "evidence"},
+	"identity/accounts":  {"host", "config", "api"},
+	"identity/enrolment": {"host", "config", "identity/pki", "api"},
+	"flows/setup":        {"host", "config", "identity/pki", "api", "identity/enrolment"},
+	"stationbus":         {"host", "config", "evidence", "api"},
+	"storage/diskimage":  {"host", "config", "vm", "api"},
+	"flows/guestadd":     {"host", "config", "vm", "api", "stationbus", "storage/diskimage"},
+	"flows/update":       {"config", "api"},
+	"flows/commission":   {"evidence", "api"},
+	"support":            {"config", "api"},
+	"support/doctor":     {"host", "config", "identity/pki", "vm", "api"},
+	"identity/login":     {"host", "config", "identity/pki", "api"},
+	"docs":               {},
+	"frontend": {
+		"host", "config", "evidence", "identity/pki", "api", "flows/guestadd", "flows/update", "docs",
+		"identity/enrolment",
+	},
 	"daemon": {
-		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
-		"frontend", "enrolment", "support", "login",
+		"host", "config", "identity/accounts", "evidence", "identity/pki", "vm", "api", "stationbus", "frontend",
+		"identity/enrolment", "support", "identity/login", "storage",
 	},
 	"cli": {
-		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update",
-		"frontend", "enrolment", "setup", "commission", "support", "login",
+		"host", "config", "evidence", "identity/pki", "vm", "api", "stationbus", "flows/guestadd", "flows/update",
+		"frontend", "identity/enrolment", "flows/setup", "flows/commission", "support", "identity/login", "storage",
 	},
-	"system": {"host", "config", "accounts", "audit", "pki", "api", "cli", "enrolment", "setup"},
+	"system": {
+		"host", "config", "identity/accounts", "evidence", "identity/pki", "api", "cli", "identity/enrolment",
+		"flows/setup",
+	},
 	"testbed": {
-		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend",
-		"enrolment", "setup",
+		"host", "config", "evidence", "identity/pki", "vm", "api", "stationbus", "cli", "frontend",
+		"identity/enrolment", "flows/setup", "storage",
 	},
 	"release": {"config", "api", "frontend"},
 }
@@ -69,7 +78,7 @@ var rules = []rule{
 	{
 		from: []string{
 			"ha/agent", "ha/plan", "ha/replicated", "image/slot", "migrate/pages", "migrate/policy", "migrate/replay",
-			"watchdog/deadline", "watchdog/health", "appliance/daemon/alarm/annunciator", "iec61850/data",
+			"watchdog/deadline", "watchdog/health", "appliance/daemon/monitor/alarm/annunciator", "iec61850/data",
 			"iec61850/mms.", "iec61850/model", "iec61850/osi",
 		},
 		deny:   []string{"net", "os", "sync", "syscall", "math/rand", "crypto/rand", "io/ioutil", "golang.org/x/sys"},
@@ -101,26 +110,27 @@ var rules = []rule{
 		from: []string{"appliance"},
 		except: []string{
 			"appliance.", "appliance/cli", "appliance/daemon", "appliance/testbed", "appliance/vm/qemu",
+			"appliance/support/doctor",
 		},
 		deny:   []string{"appliance/vm/qemu"},
 		reason: "package vm and the Xen driver must not depend on the QEMU driver",
 	},
 	{
 		from:   []string{"appliance"},
-		except: []string{"appliance/cli/doctor", "appliance/daemon/instances", "appliance/testbed", "appliance/vm/xen"},
+		except: []string{"appliance/support/doctor", "appliance/daemon/guests/instances", "appliance/testbed", "appliance/vm/xen"},
 		deny:   []string{"appliance/vm/xen"},
 		reason: "use the interfaces of package vm instead of the Xen driver",
 	},
 	{
 		from:   []string{"appliance/cli/*", "appliance/daemon/*"},
-		except: []string{"appliance/cli/doctor", "appliance/daemon/instances"},
+		except: []string{"appliance/daemon/guests/instances"},
 		deny:   []string{"appliance/vm/qemu."},
 		reason: "use the interfaces of package vm instead of the QEMU driver",
 	},
 	{
 		from: []string{"appliance/testbed/mergingunit", "appliance/testbed/observer", "appliance/testbed/protection"},
 		deny: []string{
-			"appliance/api", "appliance/audit", "appliance/config", "appliance/host", "appliance/stationbus",
+			"appliance/api", "appliance/evidence", "appliance/config", "appliance/host", "appliance/stationbus",
 			"appliance/testbed.", "ha", "migrate", "watchdog",
 		},
 		reason: "the listener on the station bus must be independent of the product that it measures",
@@ -151,7 +161,7 @@ var moduleOwners = map[string]string{
 	"github.com/stmcginnis/gofish":        "watchdog/fence",
 	"github.com/mdlayher/ethtool":         "watchdog/fence", // Wake-on-LAN of a port
 	"golang.org/x/term":                   "appliance/cli/terminal",
-	"golang.org/x/net":                    "appliance/cli/doctor", // ICMP echo
+	"golang.org/x/net":                    "appliance/support/doctor", // ICMP echo
 	"github.com/prometheus/procfs":        "watchdog/sensors",
 	"github.com/jsimonetti/rtnetlink":     "appliance/host/bridge",
 	"github.com/mdlayher/genetlink":       "watchdog/sensors",      // PRP's nodes
@@ -160,9 +170,9 @@ var moduleOwners = map[string]string{
 	"github.com/diskfs/go-diskfs":         "image/disk", // GPT
 	"github.com/foxboron/go-uefi":         "image",      // Secure Boot signatures: made in build, checked in secureboot
 	"github.com/CycloneDX/cyclonedx-go":   "image/build",
-	"filippo.io/age":                      "appliance/backup",
-	"github.com/pkg/sftp":                 "appliance/backup",
-	"golang.org/x/crypto":                 "appliance/backup",                  // SSH
+	"filippo.io/age":                      "appliance/storage/backup",
+	"github.com/pkg/sftp":                 "appliance/storage/backup",
+	"golang.org/x/crypto":                 "appliance/storage/backup",          // SSH
 	"github.com/getkin/kin-openapi":       "appliance/api/openapi/conformance", // only tests use this package
 	"github.com/leodido/go-syslog/v4":     "appliance/testbed/station",
 	"github.com/gosnmp/gosnmp":            "appliance/frontend/snmp",
@@ -186,14 +196,16 @@ func matches(path string, patterns ...string) bool {
 	})
 }
 
-// layerOf returns the folder of appliance that contains the package, or "" if there is none.
+// layerOf returns the innermost folder of layers that contains the package, or "" outside appliance.
 func layerOf(path string) string {
 	rest, ok := strings.CutPrefix(path, "appliance/")
 	if !ok {
 		return ""
 	}
-	layer, _, _ := strings.Cut(rest, "/")
-	return layer
+	for layers[rest] == nil && strings.Contains(rest, "/") {
+		rest = filepath.Dir(rest)
+	}
+	return rest
 }
 
 // checkImport returns an error if the package in dir must not import importPath.
@@ -203,7 +215,7 @@ func checkImport(dir, importPath string) error {
 	if internal && slices.Contains(parts, part) && !matches(path, part) {
 		return errors.New("only appliance may import another top-level folder")
 	}
-	if from, to := layerOf(dir), layerOf(path); from != "" && to != "" && from != to && !slices.Contains(layers[from], to) {
+	if from, to := layerOf(dir), layerOf(path); from != "" && to != "" && from != to && !matches(to, layers[from]...) {
 		return fmt.Errorf("appliance/%s may import only these folders of appliance: %v", from, layers[from])
 	}
 	for _, r := range rules {
@@ -265,11 +277,11 @@ func TestImportsFollowTheRules(t *testing.T) {
 func TestRulesRejectForbiddenImports(t *testing.T) {
 	for _, c := range []struct{ name, dir, path string }{
 		{"the daemon does not import the command line", "appliance/daemon", "bumpless/appliance/cli/console"},
-		{"the command line does not import the daemon", "appliance/cli/doctor", "bumpless/appliance/daemon/control"},
+		{"the command line does not import the daemon", "appliance/cli/commands", "bumpless/appliance/daemon/control"},
 		{"vm does not import the QEMU driver", "appliance/vm", "bumpless/appliance/vm/qemu"},
 		{"vm does not import the Xen driver", "appliance/vm", "bumpless/appliance/vm/xen"},
 		{"the Xen driver does not import the QEMU driver", "appliance/vm/xen", "bumpless/appliance/vm/qemu"},
-		{"moves use no driver", "appliance/daemon/moves", "bumpless/appliance/vm/qemu"},
+		{"moves use no driver", "appliance/daemon/guests/moves", "bumpless/appliance/vm/qemu"},
 		{"config stays below vm", "appliance/config", "bumpless/appliance/vm"},
 		{"API types do not import the transport", "appliance/api", "net/http"},
 		{"the serial console has no file commands", "appliance/cli/console", "bumpless/appliance/cli"},

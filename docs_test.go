@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/config"
+	"bumpless/appliance/support/doctor"
 	"bumpless/migrate/policy"
 )
 

@@ -13,9 +13,9 @@ import (
 // mechanisms lists code that the appliance has only once: its pattern, what to call instead, and the packages below
 // appliance that may contain it.
 var mechanisms = []struct{ pattern, use, packages string }{
-	{`&api\.Refusal\{`, "api.Refusef", "api/rpc enrolment frontend/enrol"}, // these convert errors for the wire
+	{`&api\.Refusal\{`, "api.Refusef", "api/rpc identity/enrolment frontend/enrol"}, // these convert errors for the wire
 	{`(?i)func syncDir\(`, "atomicfile.SyncDir", "host/atomicfile"},
-	{`\.Bavail\b`, "diskspace.Of", "host/diskspace cli/doctor"}, // the doctor also needs the type and the flags
+	{`\.Bavail\b`, "diskspace.Of", "host/diskspace support/doctor"}, // the doctor also needs the type and the flags
 	{`unix\.Pidfd`, "package pidfd", "host/pidfd"},
 	{`= min\(2\*\w+,`, "clock.Backoff", ""},
 	{`GetStatus\.Call\(.*Peer\(`, "the host's report", ""},

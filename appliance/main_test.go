@@ -37,27 +37,27 @@ func program(args ...string) *exec.Cmd {
 	return c
 }
 
-// A gateway writes progress to its daemon. If the daemon dies after COMMIT, the gateway must still finish the move.
-func TestGatewaySurvivesClosedOutput(t *testing.T) {
+// A migrator writes progress to its daemon. If the daemon dies after COMMIT, the migrator must still finish the move.
+func TestMigratorSurvivesClosedOutput(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer w.Close()
 	r.Close()
-	c := program("gateway", "source")
+	c := program("migrator", "source")
 	c.Stdin, c.Stdout = strings.NewReader("{}\n"), w
 	err = c.Run()
 	status := c.ProcessState.Sys().(syscall.WaitStatus)
 	if !status.Exited() || status.ExitStatus() != 1 {
-		t.Errorf("gateway = %v; want it to end by itself with exit status 1", err)
+		t.Errorf("migrator = %v; want it to end by itself with exit status 1", err)
 	}
 }
 
-// At host shutdown, every process gets SIGTERM at the same time. A gateway may be in the middle of a move, so it must
+// At host shutdown, every process gets SIGTERM at the same time. A migrator may be in the middle of a move, so it must
 // exit only when its daemon closes its input.
-func TestGatewayIgnoresSIGTERM(t *testing.T) {
-	c := program("gateway", "source")
+func TestMigratorIgnoresSIGTERM(t *testing.T) {
+	c := program("migrator", "source")
 	in, err := c.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestGatewayIgnoresSIGTERM(t *testing.T) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// Write more than a pipe buffers. When Write returns, the gateway has started to read.
+	// Write more than a pipe buffers. When Write returns, the migrator has started to read.
 	if _, err := in.Write(bytes.Repeat([]byte(" "), 256<<10)); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestGatewayIgnoresSIGTERM(t *testing.T) {
 	in.Close()
 	err = c.Wait()
 	if status := c.ProcessState.Sys().(syscall.WaitStatus); !status.Exited() {
-		t.Errorf("gateway after SIGTERM = %v; want it to go on until its input ends", err)
+		t.Errorf("migrator after SIGTERM = %v; want it to go on until its input ends", err)
 	}
 }
 

@@ -3,7 +3,7 @@ package api
 import (
 	"slices"
 
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
@@ -28,7 +28,7 @@ type AcceptanceStart struct {
 	// Revision is the revision of the configuration.
 	Revision int `json:"revision"`
 	// Signature is a host's signature of the other fields. Without it, a client could choose which drills count.
-	Signature audit.Signature `json:"signature"`
+	Signature evidence.Signature `json:"signature"`
 }
 
 // AcceptanceRequest asks for an acceptance report. The host gathers all facts itself, and lists every drill since Start.
@@ -75,14 +75,14 @@ func (s Status) Drills() (list []DrillRequest) {
 // AcceptanceResult returns what the alarm means for an acceptance report. A standing alarm fails the report, unless its
 // priority is low, or its priority is high and a user has acknowledged it. A latched alarm reports a past event, such
 // as a drill.
-func (a Alarm) AcceptanceResult() audit.CheckResult {
+func (a Alarm) AcceptanceResult() evidence.CheckResult {
 	if a.Latched || a.Clearing || a.Priority == PriorityLow || a.Priority == PriorityHigh && a.Acknowledged != nil {
-		return audit.CheckRemark
+		return evidence.CheckRemark
 	}
-	return audit.CheckFailed
+	return evidence.CheckFailed
 }
 
 // BlockAcceptance reports whether one of the alarms fails an acceptance report.
 func (l AlarmList) BlockAcceptance() bool {
-	return slices.ContainsFunc(l.Alarms, func(a Alarm) bool { return a.AcceptanceResult() == audit.CheckFailed })
+	return slices.ContainsFunc(l.Alarms, func(a Alarm) bool { return a.AcceptanceResult() == evidence.CheckFailed })
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/ha/replicated"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 func TestEveryRequestFieldIsClassified(t *testing.T) {

@@ -1,7 +1,7 @@
 package api
 
 import (
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/ha/plan"
 )
 

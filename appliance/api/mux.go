@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 )
 
 // CallTimeout bounds the handler of an Endpoint. Watches and streams have no time limit.

@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/appliance/audit"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/ha/replicated"
 )
@@ -271,7 +271,7 @@ func (o *operation) result(cause, err error) Operation {
 	end := o.Operation
 	end.State, end.Result, end.Record = OperationFailed, o.final.Text, o.final.Record
 	switch refusal, refused := err.(*Refusal); { // no errors.As: a step that is refused midway fails the operation
-	case err == nil && (o.final.Outcome == "" || o.final.Outcome == string(audit.Passed)):
+	case err == nil && (o.final.Outcome == "" || o.final.Outcome == string(evidence.Passed)):
 		end.State = OperationSucceeded
 	case cause == errDaemonStops:
 		end.State, end.Result = OperationInterrupted, o.table.interruptedText()

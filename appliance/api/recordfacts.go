@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 )
 
 // Fact is a named detail of an audit record, as text for users.
 type Fact struct{ Name, Text string }
 
 // RecordFacts returns all details of an audit record. A name can occur several times.
-func RecordFacts(r audit.Record) (facts []Fact) {
+func RecordFacts(r evidence.Record) (facts []Fact) {
 	line := func(name, text string) {
 		if text != "" {
 			facts = append(facts, Fact{name, text})
@@ -26,9 +26,9 @@ func RecordFacts(r audit.Record) (facts []Fact) {
 	line("verdict", r.Conclusion())
 	line("outcome", outcome)
 	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role)+
-		audit.Via(r.RequestedBy.Name, r.RequestedBy.Via))
+		evidence.Via(r.RequestedBy.Name, r.RequestedBy.Via))
 	if a := r.ApprovedBy; a != nil {
-		line("approved", a.Name+" "+a.Role+audit.Via(a.Name, a.Via))
+		line("approved", a.Name+" "+a.Role+evidence.Via(a.Name, a.Via))
 	}
 	if o := r.Override; o != nil {
 		line("forced", o.Text)

@@ -1,12 +1,12 @@
 package api
 
 import (
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 )
 
 // Endpoints for records and drills.
 var (
-	ListRecords = endpoint[RecordsRequest, []audit.Envelope](Route{
+	ListRecords = endpoint[RecordsRequest, []evidence.Envelope](Route{
 		Name: "record/list", Effect: EffectRead, Hosts: hosts, LargeResponse: true,
 		Summary: "fetch signed records",
 	})
@@ -38,15 +38,15 @@ var (
 		Name: "peer/measure", Effect: EffectInternal, Hosts: hosts,
 		Summary: "report the frames of guests that this host received on the station bus",
 	})
-	PeerSignRecord = endpoint[audit.Envelope, audit.Signature](Route{
+	PeerSignRecord = endpoint[evidence.Envelope, evidence.Signature](Route{
 		Name: "peer/sign-record", Effect: EffectInternal, Hosts: hosts,
 		Summary: "countersign the calling host's record",
 	})
-	PeerStoreRecord = endpoint[audit.Envelope, Nothing](Route{
+	PeerStoreRecord = endpoint[evidence.Envelope, Nothing](Route{
 		Name: "peer/store-record", Effect: EffectInternal, Hosts: hosts,
 		Summary: "store a copy of a record",
 	})
-	PeerMissedRecords = endpoint[MissedRequest, []audit.Envelope](Route{
+	PeerMissedRecords = endpoint[MissedRequest, []evidence.Envelope](Route{
 		Name: "peer/missed-records", Effect: EffectInternal, Hosts: hosts, LargeResponse: true,
 		Summary: "fetch the records that the calling host lacks",
 	})
@@ -98,7 +98,7 @@ type DrillRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// Name returns the drill's kind and target, as audit.Record.Drill has them.
+// Name returns the drill's kind and target, as evidence.Record.Drill has them.
 func (r DrillRequest) Name() string { return r.Kind + " " + r.Target }
 
 // Endpoint returns the endpoint that runs a drill of this kind.
@@ -140,8 +140,8 @@ type MeasureRequest struct {
 
 // MeasureAnswer is the response to a MeasureRequest. Measured has one entry for each of the guests.
 type MeasureAnswer struct {
-	Host     audit.Host          `json:"host"`
-	Measured []audit.Measurement `json:"measured"`
+	Host     evidence.Host          `json:"host"`
+	Measured []evidence.Measurement `json:"measured"`
 }
 
 // MissedRequest asks for the records that the caller lacks. Records are numbered within hash chains, and Newest
@@ -150,7 +150,7 @@ type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
 }
 
-// BacklogRequest names events whose records the caller lacks, by their audit.Record.Event.
+// BacklogRequest names events whose records the caller lacks, by their evidence.Record.Event.
 type BacklogRequest struct {
 	Events []string `json:"events"`
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // These rules are part of the threat model. The reference page pins the exact roles.

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode"
 
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 )
 
 // SiteTrail is the result of searching the audit trails of all hosts.

@@ -15,7 +15,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 )
 

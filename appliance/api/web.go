@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 )
 
 // Endpoints for the sessions of the web page. The daemon holds these sessions; the web server only passes tokens on.

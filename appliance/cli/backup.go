@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/backup"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/storage/backup"
 )
 
 const keyUsage = "the `file` with the private key, from `backup keygen`"
@@ -172,7 +172,7 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		authority, err := audit.Authority(signedBy)
+		authority, err := evidence.Authority(signedBy)
 		if err != nil {
 			return err
 		}

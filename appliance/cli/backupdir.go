@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/backup"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/storage/backup"
 )
 
 // backupDir lists and verifies the backups in a local directory, without a site. It knows no revoked certificates, and
@@ -25,7 +25,7 @@ func openBackupDir(ctx context.Context, dir, caFile string) (api.Conn, error) {
 	if caFile == "" {
 		return nil, commands.Misuse("pass the site's ca.crt with --ca FILE, which checks the backups' signatures")
 	}
-	authority, err := audit.Authority(caFile)
+	authority, err := evidence.Authority(caFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w; pass the site's ca.crt with --ca FILE", err)
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/audit"
-	"bumpless/appliance/backup"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/identity/pki"
+	"bumpless/appliance/storage/backup"
 )
 
 func TestBackupDirectoryIsReadWithoutASite(t *testing.T) {
@@ -26,9 +26,9 @@ func TestBackupDirectoryIsReadWithoutASite(t *testing.T) {
 	store, err := backup.OpenDir(i.dir + "/nas")
 	must(err)
 	defer store.Close()
-	signer, err := audit.LoadSigner(i.dir+"/pki/host-a.crt", i.dir+"/pki/host-a.key")
+	signer, err := evidence.LoadSigner(i.dir+"/pki/host-a.crt", i.dir+"/pki/host-a.key")
 	must(err)
-	authority, err := audit.Authority(i.dir + "/pki/ca.crt")
+	authority, err := evidence.Authority(i.dir + "/pki/ca.crt")
 	must(err)
 	_, public, err := backup.NewKey()
 	must(err)

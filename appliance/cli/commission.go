@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
-	"bumpless/appliance/commission"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/flows/commission"
 )
 
 // commissioning is one run of `bumpless site commission`.
@@ -98,8 +98,8 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 
 // checkBeforeDrills finds the errors that would otherwise appear only after the last drill.
 func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
-	if len(m.Reason) > audit.MaxNote {
-		return commands.Misuse("site commission: --reason has more than %d bytes", audit.MaxNote)
+	if len(m.Reason) > evidence.MaxNote {
+		return commands.Misuse("site commission: --reason has more than %d bytes", evidence.MaxNote)
 	}
 	if m.page != "" && filepath.Ext(m.page) != ".html" {
 		return commands.Misuse("site commission: --out %s: the name must end in .html", m.page)
@@ -113,7 +113,7 @@ func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	if _, err := audit.Authority(m.target.caFile()); err != nil {
+	if _, err := evidence.Authority(m.target.caFile()); err != nil {
 		return fmt.Errorf("the report could not be verified; pass --ca FILE: %w", err)
 	}
 	probe, err := os.CreateTemp(filepath.Dir(m.page), ".acceptance")
@@ -165,10 +165,10 @@ func (m *commissioning) showPlan(plan commission.Plan) {
 
 // acceptance is the result of `bumpless site commission`.
 type acceptance struct {
-	Record   string        `json:"record"`
-	Verdict  audit.Verdict `json:"verdict"`
-	Reason   string        `json:"reason,omitempty"`
-	SignedBy []string      `json:"signed_by"`
+	Record   string           `json:"record"`
+	Verdict  evidence.Verdict `json:"verdict"`
+	Reason   string           `json:"reason,omitempty"`
+	SignedBy []string         `json:"signed_by"`
 	// Sound is false if `history verify` rejects the records.
 	Sound   bool   `json:"sound"`
 	Page    string `json:"page"`
@@ -176,12 +176,12 @@ type acceptance struct {
 }
 
 // conclude verifies and saves the records, and shows the verdict.
-func (m *commissioning) conclude(id string, records []audit.Envelope) error {
+func (m *commissioning) conclude(id string, records []evidence.Envelope) error {
 	report, err := m.verifyRecords(m.target, records, m.target.caFile(), "")
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(report.Records, func(c audit.Checked) bool { return c.ID == id && c.Acceptance != nil })
+	i := slices.IndexFunc(report.Records, func(c evidence.Checked) bool { return c.ID == id && c.Acceptance != nil })
 	if i < 0 {
 		return fmt.Errorf("the daemon has not returned the report: see `%shistory records`", m.Prefix)
 	}
@@ -197,11 +197,11 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 	m.show("acceptance", a, func() {
 		m.Screen.Printf("\n")
 		for _, c := range r.Acceptance.Checks {
-			if c.Result == audit.CheckFailed || c.Result == audit.CheckNotMeasured {
+			if c.Result == evidence.CheckFailed || c.Result == evidence.CheckNotMeasured {
 				m.Screen.Printf("%s: %s\n", c.Result, c)
 			}
 		}
-		if !slices.ContainsFunc(r.Acceptance.Checks, func(c audit.Check) bool { return c.Record != "" }) {
+		if !slices.ContainsFunc(r.Acceptance.Checks, func(c evidence.Check) bool { return c.Record != "" }) {
 			m.Screen.Printf("no drill has run\n")
 		}
 		m.Screen.Printf("acceptance of site %s: %s (%s)\n", r.Site, strings.ToUpper(r.Verdict.String()), r.Acceptance.Tally())
@@ -211,14 +211,14 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 			m.Screen.Printf("NOT SOUND: see `%shistory verify %s`\n", m.Prefix, a.Records)
 		}
 	})
-	if a.Verdict != audit.Passed || !a.Sound {
+	if a.Verdict != evidence.Passed || !a.Sound {
 		return &commands.Ended{Status: commands.Failed}
 	}
 	return nil
 }
 
 // writeRecords saves records in the format of `history export`.
-func writeRecords(path string, records []audit.Envelope) error {
+func writeRecords(path string, records []evidence.Envelope) error {
 	var text bytes.Buffer
 	for _, e := range records {
 		if err := json.NewEncoder(&text).Encode(e); err != nil {

@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/guestadd"
+	"bumpless/appliance/flows/guestadd"
 	"bumpless/appliance/host/input"
 	"bumpless/appliance/stationbus"
 )

@@ -28,7 +28,7 @@ var localOnly = map[string]string{
 	"config edit":         "runs an editor",
 	"doctor":              "inspects the machine that it runs on, also without a daemon",
 	"history verify":      "reads exported records and a CA file",
-	"gateway":             "is a child process of the daemon",
+	"migrator":            "is a child process of the daemon",
 	"man":                 "writes files",
 	"guest add":           "reads a definition file",
 	"guest edit":          "runs an editor or reads a file",

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/config"
+	"bumpless/appliance/support/doctor"
 )
 
 func (p Program) doctorCommand(v *localCommands, t *target) *cobra.Command {

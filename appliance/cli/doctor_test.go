@@ -7,8 +7,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/cli/output"
+	"bumpless/appliance/support/doctor"
 )
 
 func TestDoctorReportAndExitStatus(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/guestadd"
+	"bumpless/appliance/flows/guestadd"
 	"bumpless/appliance/vm/importer"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/guestadd"
+	"bumpless/appliance/flows/guestadd"
 	"bumpless/appliance/vm/importer"
 )
 

@@ -40,7 +40,7 @@ func identifyHost(config.Site) (string, error) { return "", errors.ErrUnsupporte
 func (Program) exportCommand(*localCommands, *target) *cobra.Command { return onlyOnLinux("export") }
 func (Program) relayCommand(*localCommands, *target) *cobra.Command  { return onlyOnLinux("relay") }
 func (Program) runCommand(*target) *cobra.Command                    { return onlyOnLinux("run") }
-func (Program) gatewayCommand() *cobra.Command                       { return onlyOnLinux("gateway") }
+func (Program) migratorCommand() *cobra.Command                      { return onlyOnLinux("migrator") }
 
 func (Program) siteCommand(*localCommands, *target) *cobra.Command {
 	return commands.Under("site", onlyOnLinux("create"), onlyOnLinux("join"))

@@ -5,7 +5,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/guestadd"
+	"bumpless/appliance/flows/guestadd"
 )
 
 // diskCommand returns the disk command that reads local files.

@@ -16,9 +16,9 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
-	"bumpless/appliance/enrolment"
-	"bumpless/appliance/login"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/enrolment"
+	"bumpless/appliance/identity/login"
+	"bumpless/appliance/identity/pki"
 )
 
 // loginFlags are the answers to the questions of `bumpless user login`.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/login"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/login"
+	"bumpless/appliance/identity/pki"
 )
 
 // An attacker between the laptop and the site lists the site's CA first, and signs with a second CA.

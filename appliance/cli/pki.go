@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // pkiCommand returns the `pki` commands that need files.

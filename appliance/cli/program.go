@@ -32,8 +32,8 @@ type Program struct {
 	Version string
 	// Run runs a host's daemon until ctx ends.
 	Run func(context.Context, RunOptions) error
-	// Gateway runs the source or destination process of a move, and returns its exit status.
-	Gateway func(role string, in io.Reader, out io.Writer) int
+	// Migrator runs the source or destination process of a move, and returns its exit status.
+	Migrator func(role string, in io.Reader, out io.Writer) int
 	// FailoverDelay returns the terms of the site's failover delay as text, or an error if the timing settings are
 	// inconsistent.
 	FailoverDelay func(config.Site) (string, error)
@@ -93,7 +93,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		p.userCommand(v, t),
 		commands.Under("user", p.loginCommand(v, t), v.logoutCommand(t)),
 		p.relayCommand(v, t), p.runCommand(t), p.versionCommand(v), p.completionCommand(), p.manCommand(),
-		p.gatewayCommand(),
+		p.migratorCommand(),
 	}
 }
 

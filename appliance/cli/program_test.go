@@ -24,7 +24,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 	"bumpless/migrate/policy"
 )
@@ -98,7 +98,7 @@ func (i *installed) enter(line string) (out, errs string, status int) {
 			i.ran, i.log = o.HostFile+" "+o.Host, o.Log
 			return nil
 		},
-		Gateway: func(role string, in io.Reader, out io.Writer) int {
+		Migrator: func(role string, in io.Reader, out io.Writer) int {
 			b, _ := io.ReadAll(in) // a strings.Reader does not fail
 			fmt.Fprintf(out, "%s %s", role, b)
 			return 1
@@ -293,16 +293,16 @@ func TestRunPassesOptions(t *testing.T) {
 	}
 }
 
-func TestGatewayExitStatusIsKept(t *testing.T) {
+func TestMigratorExitStatusIsKept(t *testing.T) {
 	i := install(t)
-	if out, errs, status := i.enter("gateway source"); out != "source config\n" || errs != "" || status != 1 {
-		t.Errorf("gateway source = %d %q %q; want what the gateway wrote, and 1", status, out, errs)
+	if out, errs, status := i.enter("migrator source"); out != "source config\n" || errs != "" || status != 1 {
+		t.Errorf("migrator source = %d %q %q; want what the migrator wrote, and 1", status, out, errs)
 	}
-	if out, _, _ := i.enter("gateway xen-pipe"); out != "xen-pipe config\n" {
-		t.Errorf("gateway xen-pipe = %q; want the gateway's output", out)
+	if out, _, _ := i.enter("migrator xen-pipe"); out != "xen-pipe config\n" {
+		t.Errorf("migrator xen-pipe = %q; want the migrator's output", out)
 	}
-	if _, _, status := i.enter("gateway sideways"); status != commands.Misused {
-		t.Errorf("gateway sideways = %d; want %d", status, commands.Misused)
+	if _, _, status := i.enter("migrator sideways"); status != commands.Misused {
+		t.Errorf("migrator sideways = %d; want %d", status, commands.Misused)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 	"bumpless/migrate/relay"
 )

@@ -59,17 +59,17 @@ func (p Program) logTo(level, format string) (slog.Handler, error) {
 	return nil, commands.Misuse("--log-format %q, want text or json", format)
 }
 
-func (p Program) gatewayCommand() *cobra.Command {
+func (p Program) migratorCommand() *cobra.Command {
 	// xen-pipe is started by xl
 	return &cobra.Command{
-		Use:    "gateway source|destination",
+		Use:    "migrator source|destination",
 		Short:  "run the migration process of one side of a move (started by the daemon)",
 		Hidden: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "xen-pipe"}, args[0]) {
-				return commands.Misuse("gateway: run `bumpless gateway source` or `bumpless gateway destination`")
+				return commands.Misuse("migrator: run `bumpless migrator source` or `bumpless migrator destination`")
 			}
-			if status := p.Gateway(args[0], p.In, p.Out); status != 0 {
+			if status := p.Migrator(args[0], p.In, p.Out); status != 0 {
 				return &commands.Ended{Status: status}
 			}
 			return nil

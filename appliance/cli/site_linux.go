@@ -9,7 +9,7 @@ import (
 
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
 )
 
 func (p Program) siteCommand(v *localCommands, t *target) *cobra.Command {

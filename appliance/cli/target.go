@@ -18,8 +18,8 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/login"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/login"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 )
 

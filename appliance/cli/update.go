@@ -8,7 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/update"
+	"bumpless/appliance/flows/update"
 	"bumpless/image/bundle"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"bumpless/appliance/cli/output"
-	"bumpless/appliance/update"
+	"bumpless/appliance/flows/update"
 )
 
 // PrintVersions prints one line with the installed versions of each host.

@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 const passwordFileUsage = "read the password from the first line of this `file`; default: the terminal, or standard input"

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/cli/terminal"
+	"bumpless/appliance/evidence"
 	"bumpless/ha/replicated"
 )
 
@@ -48,12 +48,12 @@ func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 const maxRevokedBytes = 8 << 20
 
 // voids returns the site's revocations from the named file, or else from a daemon. It returns nil if none answers.
-func (v *localCommands) voids(t *target, file string) (audit.Voids, error) {
+func (v *localCommands) voids(t *target, file string) (evidence.Voids, error) {
 	if file == "" {
 		const timeout = 3 * time.Second
 		ctx, cancel := context.WithTimeout(t.ctx, timeout)
 		defer cancel()
-		var voids audit.Voids
+		var voids evidence.Voids
 		if conn, err := v.Open(); err == nil { // otherwise the report states that the revocations are not known
 			if list, err := api.ListRevocations.Call(ctx, conn, api.Nothing{}); err == nil {
 				voids = list.Voids
@@ -85,7 +85,7 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 		}
 		ca = filepath.Join(site.PKIDir, "ca.crt")
 	}
-	var all []audit.Envelope
+	var all []evidence.Envelope
 	for _, name := range files {
 		list, err := readRecords(t, name)
 		if err != nil {
@@ -112,33 +112,33 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 }
 
 // verifyRecords verifies records against the CA in the file ca. revoked is the value of --revoked.
-func (v *localCommands) verifyRecords(t *target, list []audit.Envelope, ca, revoked string) (audit.Report, error) {
-	authority, err := audit.Authority(ca)
+func (v *localCommands) verifyRecords(t *target, list []evidence.Envelope, ca, revoked string) (evidence.Report, error) {
+	authority, err := evidence.Authority(ca)
 	if err != nil {
-		return audit.Report{}, err
+		return evidence.Report{}, err
 	}
 	voids, err := v.voids(t, revoked)
 	if err != nil {
-		return audit.Report{}, err
+		return evidence.Report{}, err
 	}
-	return audit.Verify(list, authority, voids)
+	return evidence.Verify(list, authority, voids)
 }
 
-func readRecords(t *target, name string) ([]audit.Envelope, error) {
-	return terminal.Interruptible(t.ctx, func() ([]audit.Envelope, error) {
+func readRecords(t *target, name string) ([]evidence.Envelope, error) {
+	return terminal.Interruptible(t.ctx, func() ([]evidence.Envelope, error) {
 		if name == "-" {
-			return audit.Read(t.program.In)
+			return evidence.Read(t.program.In)
 		}
 		f, err := os.Open(name)
 		if err != nil {
 			return nil, err
 		}
 		defer f.Close()
-		return audit.Read(f)
+		return evidence.Read(f)
 	})
 }
 
-func writePage(path string, r audit.Report, ca string) error {
+func writePage(path string, r evidence.Report, ca string) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return fmt.Errorf("write the page: %w", err)
@@ -148,7 +148,7 @@ func writePage(path string, r audit.Report, ca string) error {
 	if !r.RevocationsChecked {
 		checked += " Revocations were not checked."
 	}
-	if err := errors.Join(audit.Page(f, r, checked), f.Close()); err != nil {
+	if err := errors.Join(evidence.Page(f, r, checked), f.Close()); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
 	return nil

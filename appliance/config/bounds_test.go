@@ -212,7 +212,7 @@ numbers:
   streams: {}
 management:
   ntp: [10.4.0.9]
-  gateway: 10.4.0.254
+  router: 10.4.0.254
   tls:
     cert_file: /etc/bumpless/management.crt
     key_file: /etc/bumpless/management.key
@@ -371,7 +371,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].lan_a", "224.0.0.1", "is not the address of one host"},
 	{"$.hosts[0].lan_b", "nowhere", "is not an IP address"},
 	{"$.hosts[0].bus_address", "10.2.0.1", "address 10.2.0.1 is used by $.hosts[0].lan_b already"},
-	{"$.management.gateway", `"fe80::1%a dev b"`, "want an IP address"},
+	{"$.management.router", `"fe80::1%a dev b"`, "want an IP address"},
 	{"$.management.tls.cert_file", "management.crt", "absolute"},
 	{"$.management.tls.key_file", `""`, "absolute"},
 	{"$.management.web.enabled", "maybe", "true or false"},

@@ -29,7 +29,7 @@ func (s *Snapshot) Instances() []Guest {
 	return guests
 }
 
-// Live publishes the current Snapshot to the parts of a daemon. Package daemon/siteconfig is its only
+// Live publishes the current Snapshot to the parts of a daemon. Package daemon/cluster/siteconfig is its only
 // writer outside of tests. It is safe for concurrent use.
 type Live struct {
 	current atomic.Pointer[Snapshot]

@@ -11,9 +11,9 @@ type Management struct {
 	// NTP lists the IP addresses of at most 4 NTP servers. An appliance sets its clock from them unless ptp.client is
 	// true. Other hosts use the time service of their operating system. Default none.
 	NTP []string `yaml:"ntp"`
-	// Gateway is the IP address of the router in the management network. An appliance uses it as its default route.
+	// Router is the IP address of the router in the management network. An appliance uses it as its default route.
 	// Default none: an appliance reaches only its own subnets.
-	Gateway string `yaml:"gateway"`
+	Router string `yaml:"router"`
 	// TLS is the certificate of the front ends that serve TLS.
 	TLS ServerCertificate `yaml:"tls"`
 	// Web configures the web page.
@@ -75,8 +75,8 @@ func (c *checker) management(s Site) {
 	for i, server := range m.NTP {
 		c.plainAddress(fmt.Sprintf("$.management.ntp[%d]", i), server)
 	}
-	if m.Gateway != "" {
-		c.plainAddress("$.management.gateway", m.Gateway)
+	if m.Router != "" {
+		c.plainAddress("$.management.router", m.Router)
 	}
 	c.web(m)
 	c.stations(m)

@@ -79,7 +79,7 @@ type Saved struct {
 	// cannot be compared.
 	LogID        string
 	ReplacedLogs []string
-	// Verified is what a server has signed about the configuration. Only package daemon/siteconfig reads it.
+	// Verified is what a server has signed about the configuration. Only package daemon/cluster/siteconfig reads it.
 	Verified json.RawMessage
 }
 

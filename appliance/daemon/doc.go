@@ -4,7 +4,7 @@
 //
 //	Raft log ---StateChanged----+                +--> cluster    request and grant leases, propose commands
 //	processes --GuestsObserved--+                +--> instances  start, stop and resume instances
-//	gateways ---MoveResult------+-> agent.Step --+--> moves      prepare, run and abort moves
+//	migrators ---MoveResult------+-> agent.Step --+--> moves      prepare, run and abort moves
 //	peers ------LeaseRequested--+                +--> fencing    pass the lease to the holder, fence hosts
 //	clock ------Tick------------+                +--> claims     store claims, probe before a start without a quorum
 //
@@ -33,6 +33,6 @@
 //
 // # Restarts
 //
-// The daemon may end at any time. Guests, gateways and the watchdog's holder (package holder) are separate
+// The daemon may end at any time. Guests, migrators and the watchdog's holder (package holder) are separate
 // processes. The next daemon finds them through the run directory, which a reboot clears.
 package daemon

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/daemon/backups"
+	"bumpless/appliance/daemon/cluster/siteconfig"
 	"bumpless/appliance/daemon/control"
-	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/daemon/storage/backups"
 )
 
 func TestEveryEndpointHasHandler(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/trust"
+	"bumpless/appliance/daemon/identity/trust"
 )
 
 // fetchTimeout bounds one request for the configuration. A peer without a leader takes 2 s to answer.

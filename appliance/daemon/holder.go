@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/fencing"
-	"bumpless/appliance/daemon/holder"
-	"bumpless/appliance/daemon/instances"
-	"bumpless/appliance/daemon/moves"
-	"bumpless/appliance/daemon/replication"
+	"bumpless/appliance/daemon/cluster/fencing"
+	"bumpless/appliance/daemon/cluster/holder"
+	"bumpless/appliance/daemon/guests/instances"
+	"bumpless/appliance/daemon/guests/moves"
+	"bumpless/appliance/daemon/storage/replication"
 	"bumpless/appliance/vm"
 )
 
@@ -24,7 +24,7 @@ func Hold(o holder.Options) error {
 	return holder.Run(o, guests)
 }
 
-// xenDestroyer ends the migration processes (gateways) before it destroys the destination instance of a move. Under Xen
+// xenDestroyer ends the migration processes (migrators) before it destroys the destination instance of a move. Under Xen
 // a migration process creates the domain, so it could otherwise create one after the watchdog process has concluded
 // that the host has no guests.
 type xenDestroyer struct {

@@ -11,7 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/guests/instances"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/lan"
 	"bumpless/appliance/vm"

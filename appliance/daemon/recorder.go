@@ -11,14 +11,14 @@ import (
 	"sync"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/recorder"
+	"bumpless/appliance/daemon/evidence/recorder"
+	"bumpless/appliance/evidence"
 )
 
 // buildRecorder constructs the recorder. It only logs errors, because guests do not depend on records.
 func (d *Daemon) buildRecorder(o Options) {
-	store, err := audit.Open(filepath.Join(d.site.StateDir, "records"))
+	store, err := evidence.Open(filepath.Join(d.site.StateDir, "records"))
 	if err != nil {
 		d.log.Warn("cannot read all records; guests are not affected", "error", err)
 	}
@@ -27,7 +27,7 @@ func (d *Daemon) buildRecorder(o Options) {
 	}
 	credentials := d.trust.Credentials()
 	authority := func() *x509.CertPool {
-		pool, err := audit.ParseAuthority(d.trust.Files.CA, credentials.CAs())
+		pool, err := evidence.ParseAuthority(d.trust.Files.CA, credentials.CAs())
 		if err != nil {
 			d.log.Warn("cannot use the CA's certificate; this host will not store other hosts' records", "error", err)
 			return x509.NewCertPool()
@@ -45,9 +45,9 @@ func (d *Daemon) buildRecorder(o Options) {
 		Facts:     factsOf(d.config.Live, o),
 		Presence:  d.presence,
 		Store:     store,
-		Signer:    audit.NewSigner(credentials.Pair),
+		Signer:    evidence.NewSigner(credentials.Pair),
 		Authority: authority,
-		Written: func(r audit.Record) {
+		Written: func(r evidence.Record) {
 			for _, a := range recorder.AlarmsOf(r) {
 				d.alarms.Latch(a)
 			}
@@ -60,11 +60,11 @@ func (d *Daemon) buildRecorder(o Options) {
 }
 
 // factsOf returns a function that describes this host's program and configuration for a signed record.
-func factsOf(cfg *config.Live, o Options) func() audit.Host {
+func factsOf(cfg *config.Live, o Options) func() evidence.Host {
 	hash := sync.OnceValue(func() string { return digest(program) })
-	return func() audit.Host {
+	return func() evidence.Host {
 		sum := sha256.Sum256(cfg.Current().YAML())
-		return audit.Host{Name: o.Host, Release: o.Release, Program: hash(), SiteFile: hex.EncodeToString(sum[:])}
+		return evidence.Host{Name: o.Host, Release: o.Release, Program: hash(), SiteFile: hex.EncodeToString(sum[:])}
 	}
 }
 

@@ -6,14 +6,15 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/control"
-	"bumpless/appliance/daemon/disks"
-	"bumpless/appliance/daemon/frontends"
-	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/guests/instances"
 	"bumpless/appliance/daemon/monitor"
-	"bumpless/appliance/daemon/replication"
+	"bumpless/appliance/daemon/monitor/alarm"
+	"bumpless/appliance/daemon/monitor/frontends"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/daemon/storage/disks"
+	"bumpless/appliance/daemon/storage/replication"
+	"bumpless/appliance/support/doctor"
 )
 
 // services returns everything that the daemon runs.
@@ -96,7 +97,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.
 		{Name: "drill-schedule", Run: infallible(func(ctx context.Context) { d.drills.RunSchedule(ctx, mux) })},
 		{Name: "orphaned-drills", Run: infallible(d.drills.EndOrphanedDrills)},
 	}
-	for _, check := range o.Checks(d.config.Live) {
+	for _, check := range doctor.Sources(d.config.Live, d.self.Name) {
 		schedule := alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second}
 		list = append(list, service.Service{Name: "check-" + check.Name(), Run: d.poll(check, schedule)})
 	}

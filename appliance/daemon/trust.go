@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/trust"
+	"bumpless/appliance/daemon/identity/trust"
 	"bumpless/ha/agent"
 )
 

@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/bridge"
 	"bumpless/iec61850/ether"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // FrameListener measures the time from an incoming instance's resume to its first frame on the station bus. It
@@ -70,8 +70,8 @@ func ListenFor(
 
 // OnEvent passes an event of the destination's migration process to the listener. Only the COMMIT event, after which
 // the guest resumes, has an effect. l may be nil.
-func (l *FrameListener) OnEvent(event gatewayapi.Event) {
-	if l == nil || event.Phase != gatewayapi.Committed {
+func (l *FrameListener) OnEvent(event migratorapi.Event) {
+	if l == nil || event.Phase != migratorapi.Committed {
 		return
 	}
 	select {

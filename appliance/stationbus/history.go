@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
@@ -23,7 +23,7 @@ const presenceKept = 3600
 // because the source instance never sends again.
 const sameTime = time.Second
 
-// guestHistory is the history of one guest's frames. All times are on the clock of clock.Now. See audit.Measurement
+// guestHistory is the history of one guest's frames. All times are on the clock of clock.Now. See evidence.Measurement
 // for the frames that count.
 type guestHistory struct {
 	name      string
@@ -168,10 +168,10 @@ func (g *guestHistory) interval() time.Duration {
 
 // measure returns the measurement of the period from the start of the second that contains from, to the end of the
 // second that contains to. All frames before now have been added. offset is clock.Now minus the wall clock.
-func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measurement {
+func (g *guestHistory) measure(from, to, now, offset time.Duration) evidence.Measurement {
 	unixUs := func(at time.Duration) int64 { return (at - offset).Microseconds() }
 	firstSecond := int64(from / time.Second)
-	m := audit.Measurement{
+	m := evidence.Measurement{
 		FromUs: unixUs(time.Duration(firstSecond) * time.Second),
 		ToUs:   unixUs(min(now, to.Truncate(time.Second)+time.Second)),
 	}
@@ -223,7 +223,7 @@ func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measur
 }
 
 // withoutBlackout returns measurement m without its figures about gaps, and with the reason why they are missing.
-func withoutBlackout(m audit.Measurement, problem string) audit.Measurement {
+func withoutBlackout(m evidence.Measurement, problem string) evidence.Measurement {
 	m.Problem, m.MinBlackoutMs, m.Ongoing = problem, nil, false
 	m.GapMs, m.GapFromUs, m.GapToUs, m.IntervalMs = 0, 0, 0, 0
 	return m

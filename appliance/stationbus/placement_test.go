@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/agent"
 	"bumpless/migrate/link"
 )

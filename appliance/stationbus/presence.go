@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
@@ -304,7 +304,7 @@ func (p *Presence) receive(f ether.Frame) {
 
 // Since returns this host's measurement of each guest's frames for a past period. The durations ago and endedAgo are
 // the times since the start and the end of that period. The period is extended by up to 1 s at either end.
-func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.Measurement {
+func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []evidence.Measurement {
 	p.lock()
 	defer p.mu.Unlock()
 	now := clock.Now()
@@ -314,9 +314,9 @@ func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.M
 // maxBehind is how far the processing of received frames may lag before this host no longer reports a blackout.
 const maxBehind = 5 * time.Second
 
-func (p *Presence) between(from, to, now time.Duration, guests []string) (list []audit.Measurement) {
+func (p *Presence) between(from, to, now time.Duration, guests []string) (list []evidence.Measurement) {
 	for _, name := range guests {
-		m, problem := audit.Measurement{}, p.notListening
+		m, problem := evidence.Measurement{}, p.notListening
 		switch g := p.guests[name]; {
 		case problem != "":
 		case g == nil:

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 )
@@ -19,7 +19,7 @@ func (g *guestHistory) play(own bool, from, to, every int) {
 }
 
 // since returns the measurement of a guest that publishes GOOSE, on a host whose wall clock equals clock.Now.
-func (g *guestHistory) since(from, to time.Duration) audit.Measurement {
+func (g *guestHistory) since(from, to time.Duration) evidence.Measurement {
 	g.publishes = true
 	return g.measure(from, to, to, 0)
 }
@@ -106,7 +106,7 @@ func (b bus) send(ref string, from, to int) {
 	}
 }
 
-func (b bus) measure(from, to time.Duration) audit.Measurement {
+func (b bus) measure(from, to time.Duration) evidence.Measurement {
 	b.idle(to)
 	return b.between(from, to, to, []string{"g"})[0]
 }

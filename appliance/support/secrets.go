@@ -49,7 +49,7 @@ var classes = map[reflect.Type]map[class]string{
 	},
 	reflect.TypeFor[config.HostManagement]():    {public: "address"},
 	reflect.TypeFor[config.IEC61850]():          {public: "name client_ca_file drain_clients"},
-	reflect.TypeFor[config.Management]():        {public: "ntp gateway"},
+	reflect.TypeFor[config.Management]():        {public: "ntp router"},
 	reflect.TypeFor[config.Move]():              {public: "policy"},
 	reflect.TypeFor[config.OwnGOOSE]():          {public: "address"},
 	reflect.TypeFor[config.Port]():              {public: "network mac model link pci_address"},

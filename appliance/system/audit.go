@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 )
 
 var silent = console.Dialogue{Writer: io.Discard}

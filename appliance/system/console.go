@@ -13,9 +13,9 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/appliance/system/rescue"
 	"bumpless/image/slot"
 )

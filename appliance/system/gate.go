@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
+	"bumpless/appliance/identity/accounts"
 )
 
 // daemonPatience is how long the console waits for the daemon to decide on a login or a command.

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
-	"bumpless/appliance/enrolment"
+	"bumpless/appliance/evidence/trail"
+	"bumpless/appliance/flows/setup"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/identity/enrolment"
 	"bumpless/image/bundle"
 )
 

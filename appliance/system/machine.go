@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence/trail"
 )
 
 // Folders of the appliance. The root file system is read-only; /etc/bumpless and

@@ -38,8 +38,8 @@ func setUpNetworks(c machineConfig, vlans []vlan) error {
 	return errors.Join(n.problems, command(strings.Join(n.lines, "\n")+"\n", "ip", "-force", "-batch", "-"))
 }
 
-// setGateway makes the address the default route, or removes that route if the address is "".
-func setGateway(address string) error {
+// setRouter makes the address the default route, or removes that route if the address is "".
+func setRouter(address string) error {
 	for _, family := range []string{"-4", "-6"} {
 		_ = command("", "ip", family, "route", "delete", "default") // there may be none
 	}

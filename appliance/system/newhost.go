@@ -12,9 +12,9 @@ import (
 
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
+	"bumpless/appliance/flows/setup"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/discover"
-	"bumpless/appliance/setup"
 )
 
 // newHost is the setup.Machine of an appliance, for one run of `site create` or `site join`.

@@ -13,7 +13,7 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/atomicfile"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // draft returns the host name and network ports that the operator has entered at the setup console so far, even if they

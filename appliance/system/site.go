@@ -80,9 +80,9 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 			}
 		},
 	}, {
-		value: func(s config.Site, _ config.Host) any { return s.Management.Gateway },
+		value: func(s config.Site, _ config.Host) any { return s.Management.Router },
 		apply: func(_ context.Context, s config.Site, _ config.Host) {
-			m.report(api.AlarmNoRoute, "this host has no route to management.gateway", setGateway(s.Management.Gateway))
+			m.report(api.AlarmNoRoute, "this host has no route to management.router", setRouter(s.Management.Router))
 		},
 	}, {
 		value: func(s config.Site, _ config.Host) any { return s.NTPServers() },

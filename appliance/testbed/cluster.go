@@ -13,7 +13,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed/mergingunit"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/iec61850/ether"

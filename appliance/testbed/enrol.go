@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
 )
 
 // The first user of a site that Cluster.CreateSite creates.

@@ -19,7 +19,7 @@ const (
 
 // DevicesMs estimates the part of a move's blackout, in ms, that does not come from transferring memory pages. The
 // estimate holds for the machine on which the constants above were measured. Real moves provide a correction factor for
-// other machines (gatewayapi.Result.StopFactor).
+// other machines (migratorapi.Result.StopFactor).
 func (s Spec) DevicesMs() int {
 	n := s.pciFunctions()
 	us := stopUs + pciUs*n*n

@@ -8,7 +8,7 @@ import (
 )
 
 // Replica is the state of the replica of a guest's local disks on another host. The guest's host maintains the replica
-// (see appliance/daemon/replication) and reports its state.
+// (see appliance/daemon/storage/replication) and reports its state.
 //
 //   - Proved: the replica has every acknowledged write. The guest may start on either host.
 //   - In sync, but not proved: the guest's host may run without a lease, and may then acknowledge writes that the

@@ -137,7 +137,7 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 		answer("another process exists here")
 	case d.h.clock() > notAfter:
 		answer("the lease ran out")
-	case !d.h.dog.armed: // appliance/daemon/fencing: Watchdog.MayStart
+	case !d.h.dog.armed: // appliance/daemon/cluster/fencing: Watchdog.MayStart
 		answer("the watchdog is not armed")
 	case !incoming && refused():
 		answer("the image is refused")

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// This file models how appliance/daemon/moves and migrate/supervise resend COMMIT, the message with which a move's
+// This file models how appliance/daemon/guests/moves and migrate/supervise resend COMMIT, the message with which a move's
 // source hands the guest over. The source never resumes the guest on its own after that, so the message can be repeated
 // safely. If the destination's confirmation (RUNNING) does not arrive, the source's daemon notifies the destination's
 // daemon, which terminates its migration process and resumes the instance itself.

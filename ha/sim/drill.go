@@ -6,7 +6,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// drillRunner is a daemon's state as the runner of a drill. It models appliance/daemon/drill/runner.
+// drillRunner is a daemon's state as the runner of a drill. It models appliance/daemon/evidence/drill/runner.
 type drillRunner struct {
 	number uint64        // number of the drill that this daemon runs, or 0
 	held   time.Duration // when the last successful renewal was requested, on the host's clock

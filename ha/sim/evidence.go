@@ -36,7 +36,7 @@ type findings struct {
 	stopped bool // a host has reported a publisher that no longer sends
 }
 
-// survey asks every host for signs of life of the named host, like package appliance/daemon/survey.
+// survey asks every host for signs of life of the named host, like package appliance/daemon/cluster/survey.
 func (d *daemon) survey(name string, done func(findings)) {
 	w, guests := d.h.w, d.agent.GuestsOn(name)
 	f, open, ended := findings{survey: agent.Survey{}}, 0, false

@@ -14,7 +14,7 @@ const (
 	destination = "destination"
 )
 
-// phase is the progress of a migration process. The phases follow the sequence in migrate/gatewayapi.
+// phase is the progress of a migration process. The phases follow the sequence in migrate/migratorapi.
 type phase string
 
 const (

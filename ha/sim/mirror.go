@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// This file models guests' writes and appliance/daemon/replication.
+// This file models guests' writes and appliance/daemon/storage/replication.
 
 const (
 	writeInterval = 150 * time.Millisecond

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// moves holds a daemon's state of the moves in progress. It models appliance/daemon/moves.
+// moves holds a daemon's state of the moves in progress. It models appliance/daemon/guests/moves.
 type moves struct {
 	gates    map[string]*migration // by move ID: the migration processes that this daemon started
 	ended    map[*migration]bool

@@ -28,19 +28,19 @@ const (
 
 // computedPrograms maps the calls whose program is not a constant to that program. A key is a package and the argument.
 var computedPrograms = map[string]string{
-	"appliance/cli/doctor xen.Program":  "xl",
-	"appliance/cli/terminal editor[0]":  userNamed,
-	"appliance/daemon/backups tool":     "qemu-img",
-	"appliance/daemon/control b.Binary": self,
-	"appliance/daemon/diagnosis binary": self,
-	"appliance/daemon/drill binary":     self,
-	"appliance/host/rbd tool":           "qemu-img",
-	"appliance/vm tool":                 "qemu-img",
-	"appliance/vm/diskmark tool":        "qemu-img",
-	"appliance/vm/qemu r.binary()":      "qemu-system-x86_64",
-	"appliance/vm/xen r.Binary":         "xl",
-	"migrate/supervise binary":          self,
-	"watchdog/fence p.config.Program":   userNamed,
+	"appliance/support/doctor xen.Program":      "xl",
+	"appliance/cli/terminal editor[0]":          userNamed,
+	"appliance/daemon/storage/backups tool":     "qemu-img",
+	"appliance/daemon/control b.Binary":         self,
+	"appliance/daemon/monitor/diagnosis binary": self,
+	"appliance/daemon/evidence/drill binary":    self,
+	"appliance/host/rbd tool":                   "qemu-img",
+	"appliance/vm tool":                         "qemu-img",
+	"appliance/storage/diskmark tool":           "qemu-img",
+	"appliance/vm/qemu r.binary()":              "qemu-system-x86_64",
+	"appliance/vm/xen r.Binary":                 "xl",
+	"migrate/supervise binary":                  self,
+	"watchdog/fence p.config.Program":           userNamed,
 }
 
 // productPackages returns the parsed files of the packages that the programs in the image are made of, by folder.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/listener"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/timeout"
 )
 
@@ -58,8 +58,8 @@ func (d *destination) accept(ctx context.Context) error {
 			}, err
 		})
 	}
-	d.daemon.Report(gatewayapi.Event{
-		Phase:     gatewayapi.Connecting,
+	d.daemon.Report(migratorapi.Event{
+		Phase:     migratorapi.Connecting,
 		AtMs:      d.atMs(),
 		Addresses: addresses,
 	})
@@ -77,7 +77,7 @@ func (d *destination) accept(ctx context.Context) error {
 		case err := <-d.source.failed:
 			return err
 		case <-ctx.Done():
-			return timeout.Error(ctx, "waiting for the source's gateway")
+			return timeout.Error(ctx, "waiting for the source's migrator")
 		}
 	}
 	ended, err := d.allocation.Wait(0)
@@ -93,7 +93,7 @@ func (d *destination) accept(ctx context.Context) error {
 		Seeded:          d.seed != nil,
 		Pings:           true,
 		Allocating:      !ended,
-		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs),
+		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), migratorapi.MaxResumeLatencyMs),
 	})
 	if err == nil && !ended {
 		go d.reportAllocation()
@@ -104,10 +104,10 @@ func (d *destination) accept(ctx context.Context) error {
 // reportRefusals reports connections of unknown clients or of another move. The move goes on, because its source may
 // still connect.
 func (d *destination) reportRefusals(r listener.Refusals) {
-	d.daemon.Report(gatewayapi.Event{
-		Phase:  gatewayapi.Connecting,
+	d.daemon.Report(migratorapi.Event{
+		Phase:  migratorapi.Connecting,
 		AtMs:   d.atMs(),
-		Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: r.String()},
+		Result: &migratorapi.Result{Outcome: migratorapi.Refused, Reason: r.String()},
 	})
 }
 
@@ -127,7 +127,7 @@ func listenAvailable(addresses []string) (listeners []net.Listener, err error) {
 		listeners = append(listeners, l)
 	}
 	if len(listeners) == 0 {
-		return nil, fmt.Errorf("listen for the source's gateway: %w", errors.Join(errs...))
+		return nil, fmt.Errorf("listen for the source's migrator: %w", errors.Join(errs...))
 	}
 	return listeners, nil
 }

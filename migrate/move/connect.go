@@ -8,8 +8,8 @@ import (
 
 	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 	"bumpless/migrate/send"
 )
@@ -33,9 +33,9 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	if len(to.unreached) > 0 {
-		s.daemon.Report(gatewayapi.Event{
-			Phase:       gatewayapi.Connecting,
-			AtMs:        gatewayapi.Ms(time.Since(s.began)),
+		s.daemon.Report(migratorapi.Event{
+			Phase:       migratorapi.Connecting,
+			AtMs:        migratorapi.Ms(time.Since(s.began)),
 			Unreachable: errors.Join(to.unreached...).Error(),
 		})
 	}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/timeout"
 )
 
@@ -62,7 +62,7 @@ func (c *connections) abort(reason error) {
 	f.Body = []byte(text[:min(len(text), 1024)])
 	if link.IsBroken(reason) {
 		f.Count = link.LinkBroke
-	} else if gatewayapi.IsRefusal(reason) {
+	} else if migratorapi.IsRefusal(reason) {
 		f.Count = link.Refusal
 	}
 	if c.send(f, lastFrameTimeout) == nil {

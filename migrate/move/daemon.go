@@ -5,14 +5,14 @@ import (
 	"os"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 )
 
 // Daemon connects a move to the host's daemon that started it.
 type Daemon struct {
 	// Report is called with each of the move's events, in sequence. It must not block.
-	Report func(gatewayapi.Event)
+	Report func(migratorapi.Event)
 	// AllowStop asks the daemon whether the guest may be stopped now, and returns nil if so. The daemon checks its
 	// host's lease, the cluster's quorum and the state of the guest's redundant partner. If the field is nil, the stop
 	// is always allowed.
@@ -35,12 +35,12 @@ type Daemon struct {
 
 // Order is the daemon's command to move the guest of a standby.
 type Order struct {
-	Config gatewayapi.SourceConfig // see gatewayapi.Command.Source
-	At     time.Time               // when the command arrived
+	Config migratorapi.SourceConfig // see migratorapi.Command.Source
+	At     time.Time                // when the command arrived
 }
 
 // pause lets a test hold the move in one phase. If now equals at, it blocks until GoOn is signalled.
-func (d Daemon) pause(ctx context.Context, now, at gatewayapi.Phase) {
+func (d Daemon) pause(ctx context.Context, now, at migratorapi.Phase) {
 	if now != at {
 		return
 	}

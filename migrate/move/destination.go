@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/receive"
 	"bumpless/migrate/timeout"
 
@@ -19,7 +19,7 @@ import (
 
 // destination is the state of one move at the destination host.
 type destination struct {
-	cfg    gatewayapi.DestinationConfig
+	cfg    migratorapi.DestinationConfig
 	guest  Destination
 	daemon Daemon
 	life   lifetime
@@ -49,7 +49,7 @@ type connections struct {
 	failed  chan error      // errors from the connections and the hypervisor
 }
 
-func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon) *destination {
+func newDestination(cfg migratorapi.DestinationConfig, guest Destination, daemon Daemon) *destination {
 	return &destination{
 		cfg:     cfg,
 		guest:   guest,
@@ -60,7 +60,7 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 		source: connections{
 			all:     make(chan struct{}),
 			control: make(chan link.Frame, 4),
-			failed:  make(chan error, gatewayapi.MaxConnections+6),
+			failed:  make(chan error, migratorapi.MaxConnections+6),
 		},
 	}
 }
@@ -69,8 +69,8 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 // which the source promises not to resume the guest. If the outcome is not Moved, the caller must kill the hypervisor's
 // process.
 func RunDestination(
-	ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon,
-) (gatewayapi.Result, error) {
+	ctx context.Context, cfg migratorapi.DestinationConfig, guest Destination, daemon Daemon,
+) (migratorapi.Result, error) {
 	cfg.Defaults()
 	d := newDestination(cfg, guest, daemon)
 	if daemon.Seed != nil {
@@ -81,11 +81,11 @@ func RunDestination(
 	ctx, d.life.timer, cancel = timeout.Timer(ctx, d.life.limit, "the destination's time of %d s", cfg.TimeoutS)
 	defer cancel()
 	defer d.close()
-	result := gatewayapi.Result{Outcome: gatewayapi.Failed}
+	result := migratorapi.Result{Outcome: migratorapi.Failed}
 	err := d.run(ctx)
 	cancel() // unblock a receiver that waits for QEMU while it holds a lock needed below
 	if err == nil {
-		result.Outcome = gatewayapi.Moved
+		result.Outcome = migratorapi.Moved
 	} else {
 		err = d.rootCause(err)
 		result.Reason = err.Error()
@@ -106,7 +106,7 @@ func (d *destination) run(ctx context.Context) error {
 	if err := d.accept(ctx); err != nil {
 		return err
 	}
-	d.phase(gatewayapi.Streaming)
+	d.phase(migratorapi.Streaming)
 	go d.watchSilence()
 	for i, s := range d.source.slots {
 		go d.receive(s.reader, i)
@@ -115,16 +115,16 @@ func (d *destination) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.phase(gatewayapi.AtReady)
-	d.pause(ctx, gatewayapi.AtReady)
+	d.phase(migratorapi.AtReady)
+	d.pause(ctx, migratorapi.AtReady)
 	if err := d.source.send(link.Frame{Type: link.Ready, Body: sum}, link.WriteTimeout); err != nil {
 		return err
 	}
 	if err := d.awaitCommit(ctx); err != nil {
 		return err
 	}
-	d.phase(gatewayapi.Committed)
-	d.pause(ctx, gatewayapi.Committed)
+	d.phase(migratorapi.Committed)
+	d.pause(ctx, migratorapi.Committed)
 	return d.commit()
 }
 
@@ -157,8 +157,8 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 		return nil, err
 	}
 	taken := d.takeDisks(ctx)
-	d.phase(gatewayapi.Draining)
-	d.pause(ctx, gatewayapi.Draining)
+	d.phase(migratorapi.Draining)
+	d.pause(ctx, migratorapi.Draining)
 	if err := d.source.awaitAll(ctx); err != nil {
 		return nil, err
 	}
@@ -170,8 +170,8 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	if !bytes.Equal(want.Body, have) {
 		return nil, fmt.Errorf("the digests differ: source %x, here %x", want.Body, have)
 	}
-	d.phase(gatewayapi.Loading)
-	d.pause(ctx, gatewayapi.Loading)
+	d.phase(migratorapi.Loading)
+	d.pause(ctx, migratorapi.Loading)
 	if err := <-taken; err != nil {
 		return nil, err
 	}
@@ -209,13 +209,13 @@ func (d *destination) commit() error {
 	if err := d.guest.Run(ctx); err != nil {
 		return err
 	}
-	d.phase(gatewayapi.Running)
-	d.pause(ctx, gatewayapi.Running)
+	d.phase(migratorapi.Running)
+	d.pause(ctx, migratorapi.Running)
 	// Ignore the error: the guest keeps running here even if the source cannot be notified.
 	_ = d.source.send(link.Frame{Type: link.Running}, runningTimeout)
 	if err := d.guest.Announce(ctx); err != nil {
-		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: d.atMs(),
-			Result: &gatewayapi.Result{Outcome: gatewayapi.Moved, Reason: "announce the guest: " + err.Error()}})
+		d.daemon.Report(migratorapi.Event{Phase: migratorapi.Running, AtMs: d.atMs(),
+			Result: &migratorapi.Result{Outcome: migratorapi.Moved, Reason: "announce the guest: " + err.Error()}})
 	}
 	return nil
 }
@@ -240,15 +240,15 @@ func (d *destination) rootCause(err error) error {
 // atMs returns the time since the move began.
 func (d *destination) atMs() float64 {
 	elapsed, _ := d.life.since(0)
-	return gatewayapi.Ms(elapsed)
+	return migratorapi.Ms(elapsed)
 }
 
-func (d *destination) phase(p gatewayapi.Phase) {
-	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: d.atMs()})
+func (d *destination) phase(p migratorapi.Phase) {
+	d.daemon.Report(migratorapi.Event{Phase: p, AtMs: d.atMs()})
 }
 
 // pause lets a test hold the move in phase p. It blocks only if p is the phase named in the PauseAt setting.
-func (d *destination) pause(ctx context.Context, p gatewayapi.Phase) {
+func (d *destination) pause(ctx context.Context, p migratorapi.Phase) {
 	d.daemon.pause(ctx, p, d.cfg.PauseAt)
 }
 

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/receive"
 	"bumpless/migrate/stream"
 )
 
 // waiting returns a destination that receives over the single connection c.
 func waiting(c link.Conn, guest Destination, sink Sink) *destination {
-	d := newDestination(gatewayapi.DestinationConfig{}, guest, Daemon{Report: func(gatewayapi.Event) {}})
+	d := newDestination(migratorapi.DestinationConfig{}, guest, Daemon{Report: func(migratorapi.Event) {}})
 	d.source.slots, d.sink = []slot{{conn: c}}, sink
 	d.memory = receive.Receiver{Out: stream.NewWriter(io.Discard, 4096)}
 	return d
@@ -99,7 +99,7 @@ func TestOnePingAtATime(t *testing.T) {
 
 func TestDifferentDisksAreRejected(t *testing.T) {
 	for _, c := range []struct{ source, destination int }{{1, 0}, {0, 1}, {2, 1}} {
-		d := &destination{cfg: gatewayapi.DestinationConfig{LocalDisks: c.destination}}
+		d := &destination{cfg: migratorapi.DestinationConfig{LocalDisks: c.destination}}
 		err := d.sameDisks(hello{Disks: c.source})
 		if err == nil || !strings.Contains(err.Error(), "configurations differ") {
 			t.Errorf("sameDisks(%d), here %d = %v; want a refusal", c.source, c.destination, err)

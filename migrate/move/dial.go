@@ -59,7 +59,7 @@ func dialAll(addresses []string, n int) (d dialed, err error) {
 		}
 	}
 	if len(d.conns) == 0 {
-		return d, fmt.Errorf("connect to the destination's gateway: %w", errors.Join(d.unreached...))
+		return d, fmt.Errorf("connect to the destination's migrator: %w", errors.Join(d.unreached...))
 	}
 	return d, nil
 }

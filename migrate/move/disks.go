@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/timeout"
 )
 
@@ -66,7 +66,7 @@ func (s *source) releaseDisks(ctx context.Context, t0 time.Time) error {
 	if err := s.guest.ReleaseDisks(ctx); err != nil {
 		return err
 	}
-	s.result.Parts.MirrorMs = gatewayapi.Ms(time.Since(t0))
+	s.result.Parts.MirrorMs = migratorapi.Ms(time.Since(t0))
 	return nil
 }
 

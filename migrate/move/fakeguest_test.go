@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy/policytest"
 	"bumpless/migrate/send"
 )
@@ -55,9 +55,9 @@ func (g *fakeGuest) Close() {
 // moving returns a source for the guest that has no connection to a destination.
 func moving(guest *fakeGuest, daemon Daemon) *source {
 	if daemon.Report == nil {
-		daemon.Report = func(gatewayapi.Event) {}
+		daemon.Report = func(migratorapi.Event) {}
 	}
-	s := newSource(gatewayapi.SourceConfig{LocalDisks: 1, Addresses: []string{"LAN A", "LAN B"}}, guest,
+	s := newSource(migratorapi.SourceConfig{LocalDisks: 1, Addresses: []string{"LAN A", "LAN B"}}, guest,
 		daemon, policytest.Rule{})
 	s.remote.Sender = &send.Sender{}
 	return s

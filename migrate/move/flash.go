@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/stream"
 )
 
@@ -21,7 +21,7 @@ const maxFlashBytes = 16 << 20
 // QEMU sends that memory in its first pass, and never reports a later write to it, with or without KVM. The destination
 // would then replace the variables with their old values. QEMU does write each change to the memory's file at once.
 type flash struct {
-	gatewayapi.Flash
+	migratorapi.Flash
 	file *os.File
 	// content and modified describe the file before the hypervisor's migration began.
 	content  []byte
@@ -30,7 +30,7 @@ type flash struct {
 
 // watchFlash records the state of the file. It must be called before the hypervisor's migration begins. It returns nil
 // if the guest has no flash memory.
-func watchFlash(c gatewayapi.Flash) (*flash, error) {
+func watchFlash(c migratorapi.Flash) (*flash, error) {
 	if c.File == "" {
 		return nil, nil
 	}

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 )
 
 // hello is the first frame that the source sends on every connection. The destination answers on connection 0.
@@ -14,7 +14,7 @@ type hello struct {
 	Move       string `json:"move"`
 	Guest      string `json:"guest"`
 	Connection int    `json:"connection"`  // 0 to Connections-1
-	Total      int    `json:"connections"` // 1 to gatewayapi.MaxConnections
+	Total      int    `json:"connections"` // 1 to migratorapi.MaxConnections
 	Key        []byte `json:"key,omitempty"`
 	Disks      int    `json:"disks,omitempty"` // number of the guest's local disks
 	// Slots is the number of pages that the sender can cache per connection, so that a changed page can be sent as a
@@ -95,14 +95,14 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 		return h, fmt.Errorf("read HELLO: the peer expects move %q of guest %q, but this is move %q of guest %q",
 			h.Move, h.Guest, move, guest)
 	}
-	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total ||
+	if h.Total < 1 || h.Total > migratorapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total ||
 		h.Slots < 0 {
 		return h, fmt.Errorf("read HELLO: invalid connection %d of %d with %d cache slots; a move has at most %d connections",
-			h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
+			h.Connection, h.Total, h.Slots, migratorapi.MaxConnections)
 	}
-	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gatewayapi.MaxResumeLatencyMs {
+	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > migratorapi.MaxResumeLatencyMs {
 		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d",
-			h.ResumeLatencyMs, gatewayapi.MaxResumeLatencyMs)
+			h.ResumeLatencyMs, migratorapi.MaxResumeLatencyMs)
 	}
 	return h, nil
 }

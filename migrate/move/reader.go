@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 	"bumpless/migrate/send"
 	"bumpless/migrate/stream"
@@ -18,11 +18,11 @@ import (
 // reader reads the hypervisor's migration stream and enters its pages in the table of pages to send. After each of the
 // hypervisor's passes over guest memory, it asks the policy whether the guest can be stopped.
 type reader struct {
-	cfg    gatewayapi.SourceConfig // set before run
+	cfg    migratorapi.SourceConfig // set before run
 	policy policy.Policy
 	remote *remote
 	began  time.Time // start of the move
-	report func(gatewayapi.Event)
+	report func(migratorapi.Event)
 
 	stream  Stream
 	scanner *memory.Scanner // finds the guest's memory file before the first page arrives; nil if the file is not used
@@ -68,7 +68,7 @@ func (e ending) early() error {
 	return cmp.Or(e.err, errors.New("the source's migration ended before the switchover (was the guest paused?)"))
 }
 
-func newReader(p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event)) *reader {
+func newReader(p policy.Policy, to *remote, began time.Time, report func(migratorapi.Event)) *reader {
 	return &reader{
 		policy:  p,
 		remote:  to,
@@ -144,7 +144,7 @@ func (r *reader) startTable(item stream.Item) error {
 	for _, b := range item.Blocks {
 		ram += b.Size
 	}
-	if err := gatewayapi.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
+	if err := migratorapi.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
 		return err
 	}
 	file, spots, err := r.scanner.Find(item.Blocks)
@@ -355,7 +355,7 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 	situation, l := r.situation(brought, arrived)
 	firstPassMs := 0.0
 	if !r.clock.bulk.IsZero() {
-		firstPassMs = gatewayapi.Ms(r.clock.bulk.Sub(r.began))
+		firstPassMs = migratorapi.Ms(r.clock.bulk.Sub(r.began))
 	}
 	if r.measurements != nil {
 		r.measurements(&situation)
@@ -365,7 +365,7 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 		d = situation.Final(d)
 	}
 	_, kept, _ := r.remote.pace.Limit()
-	pass := &gatewayapi.Pass{
+	pass := &migratorapi.Pass{
 		Number:        situation.Pass - r.rest.passes,
 		AllSentOnce:   arrived,
 		FirstPassMs:   firstPassMs,
@@ -375,9 +375,9 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 		LinkBytes:     r.remote.meter.Sent.Load() - r.rest.sentBytes,
 		LinkBytesPerS: situation.LinkBytesPerS,
 		Ratio:         r.remote.Ratio(),
-		EstimateMs:    gatewayapi.Ms(d.Estimate),
+		EstimateMs:    migratorapi.Ms(d.Estimate),
 		KeptBytesPerS: kept,
 	}
-	r.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(r.began)), Pass: pass})
+	r.report(migratorapi.Event{Phase: migratorapi.Streaming, AtMs: migratorapi.Ms(time.Since(r.began)), Pass: pass})
 	return d
 }

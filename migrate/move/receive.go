@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/stream"
 )
 
@@ -92,7 +92,7 @@ func (d *destination) start(f link.Frame) error {
 		for _, b := range blocks {
 			ram += b.Size
 		}
-		if err := gatewayapi.CheckRAM(ram, d.cfg.RAMBytes); err != nil {
+		if err := migratorapi.CheckRAM(ram, d.cfg.RAMBytes); err != nil {
 			return err
 		}
 		return d.guest.Admit(blocks)

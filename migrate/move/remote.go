@@ -9,8 +9,8 @@ import (
 
 	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/send"
 	"bumpless/migrate/timeout"
 )
@@ -136,7 +136,7 @@ func unexpected(f link.Frame) error {
 	case link.LinkBroke:
 		return link.Broken(err)
 	case link.Refusal:
-		return gatewayapi.Refuse(err)
+		return migratorapi.Refuse(err)
 	}
 	return err
 }

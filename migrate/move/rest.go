@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 	"bumpless/migrate/stream"
 )
@@ -18,7 +18,7 @@ type rest struct {
 	probed time.Time // when the link was last measured with padding
 
 	woken chan struct{} // closed when the move is commanded; cfg and began are valid from then on
-	cfg   gatewayapi.SourceConfig
+	cfg   migratorapi.SourceConfig
 	began time.Time
 
 	// passes and sentBytes count the work of the standby, which the progress of its move leaves out.
@@ -30,12 +30,12 @@ type rest struct {
 
 // assessment is the state of a resting standby after a pass.
 type assessment struct {
-	gatewayapi.StandbyReport
+	migratorapi.StandbyReport
 	at time.Time
 }
 
 // wake passes the move's configuration and start time to the reader's goroutine.
-func (r *rest) wake(cfg gatewayapi.SourceConfig, began time.Time) {
+func (r *rest) wake(cfg migratorapi.SourceConfig, began time.Time) {
 	r.cfg, r.began = cfg, began
 	close(r.woken)
 }
@@ -106,12 +106,12 @@ const probeInterval = time.Minute
 func (r *reader) assess(s policy.Situation, took time.Duration) {
 	// A move begins with a pass like the last one. It then sends the pages of that pass and the held pages.
 	lag := s.PendingBytes + s.ArrivedBytes
-	report := gatewayapi.StandbyReport{
+	report := migratorapi.StandbyReport{
 		Warm:          s.Estimate() <= s.Limit(),
 		CopiedPercent: 100,
 		LagBytes:      lag,
 		LagMs:         sendingMs(lag, s.Ratio, s.LinkBytesPerS),
-		MoveMs:        sendingMs(lag, s.Ratio, s.LinkBytesPerS) + gatewayapi.Ms(2*took+s.Lag+policy.StopAllowance+s.Fixed),
+		MoveMs:        sendingMs(lag, s.Ratio, s.LinkBytesPerS) + migratorapi.Ms(2*took+s.Lag+policy.StopAllowance+s.Fixed),
 	}
 	if r.rest.assessed.Swap(&assessment{report, time.Now()}) == nil {
 		go debug.FreeOSMemory() // a resting process allocates too little to get rid of the first copy's garbage
@@ -127,7 +127,7 @@ func sendingMs(bytes int64, ratio, linkBytesPerS float64) float64 {
 }
 
 // standbyReport returns the state of the standby, without its cost. Any goroutine may call it.
-func (r *reader) standbyReport() (report gatewayapi.StandbyReport) {
+func (r *reader) standbyReport() (report migratorapi.StandbyReport) {
 	if assessed := r.rest.assessed.Load(); assessed != nil {
 		report = assessed.StandbyReport
 		report.Warm = report.Warm && time.Since(assessed.at) < silenceTimeout // the hypervisor may hang
@@ -140,7 +140,7 @@ func (r *reader) standbyReport() (report gatewayapi.StandbyReport) {
 	report.CopiedPercent = min(99, 100*copied/r.table.Pages())
 	report.LagBytes = int64(left) * stream.PageSize
 	report.LagMs = sendingMs(report.LagBytes, r.remote.Ratio(), r.remote.bytesPerS())
-	report.MoveMs = report.LagMs + gatewayapi.Ms(r.rest.fixed)
+	report.MoveMs = report.LagMs + migratorapi.Ms(r.rest.fixed)
 	return report
 }
 

@@ -6,16 +6,16 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 	"bumpless/migrate/timeout"
 )
 
 // source is the state of one move at the source host.
 type source struct {
-	cfg    gatewayapi.SourceConfig
+	cfg    migratorapi.SourceConfig
 	guest  Source
 	daemon Daemon
 	policy policy.Policy
@@ -26,7 +26,7 @@ type source struct {
 	reader  *reader
 	reading sync.WaitGroup
 	grant   stopGrant
-	result  gatewayapi.Result
+	result  migratorapi.Result
 }
 
 // totals counts the work of a migration process.
@@ -46,21 +46,21 @@ const (
 // invalid configuration; all other failures are in Result.Outcome. scanner is a scanner of the guest's memory that was
 // started before the move, or nil.
 func RunSource(
-	ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon,
-) (gatewayapi.Result, error) {
+	ctx context.Context, cfg migratorapi.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon,
+) (migratorapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
-		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
+		return migratorapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
 	standby, stands := guest.(StandbySource)
 	if cfg.Standby {
 		if !stands {
-			return gatewayapi.Result{}, fmt.Errorf("move %s: the guest's hypervisor cannot keep a standby", cfg.Move)
+			return migratorapi.Result{}, fmt.Errorf("move %s: the guest's hypervisor cannot keep a standby", cfg.Move)
 		}
 		cfg.Policy = policy.ForStandby
 	}
 	p, err := policy.New(cfg.Policy)
 	if err != nil {
-		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
+		return migratorapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
 	s := newSource(cfg, guest, daemon, p)
 	s.reader.scanner = scanner
@@ -81,7 +81,7 @@ func RunSource(
 	return s.result, nil
 }
 
-func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p policy.Policy) *source {
+func newSource(cfg migratorapi.SourceConfig, guest Source, daemon Daemon, p policy.Policy) *source {
 	s := &source{
 		cfg:    cfg,
 		guest:  guest,
@@ -90,7 +90,7 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 		began:  time.Now(),
 		grant:  stopGrant{answer: make(chan error, 1)},
 		remote: remote{frames: make(chan link.Frame, 16), broken: make(chan error, 1)},
-		result: gatewayapi.Result{
+		result: migratorapi.Result{
 			Policy:    cfg.Policy,
 			Standby:   cfg.Standby,
 			BudgetMs:  cfg.BudgetMs,
@@ -107,10 +107,10 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 // failed. begin starts the hypervisor's migration.
 func (s *source) start(ctx context.Context, begin func(context.Context) (Stream, error)) (ok bool) {
 	if err := s.prepare(ctx, begin); err != nil {
-		s.finish(gatewayapi.Failed, err)
+		s.finish(migratorapi.Failed, err)
 		return false
 	}
-	s.phase(gatewayapi.Streaming)
+	s.phase(migratorapi.Streaming)
 	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
 	// otherwise be sent before the first measurement is complete.
 	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load()-s.remote.Unsent(), false)
@@ -125,7 +125,7 @@ func (s *source) start(ctx context.Context, begin func(context.Context) (Stream,
 // prepare connects to the destination and starts the hypervisor's migration. The guest is not affected until the
 // destination has accepted the move.
 func (s *source) prepare(ctx context.Context, begin func(context.Context) (Stream, error)) error {
-	s.phase(gatewayapi.Connecting)
+	s.phase(migratorapi.Connecting)
 	within, cancel := timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
 	defer cancel()
 	if err := s.guest.Check(within); err != nil {
@@ -144,9 +144,9 @@ func (s *source) prepare(ctx context.Context, begin func(context.Context) (Strea
 	}
 	var err error
 	if s.reader.flash, err = watchFlash(s.cfg.Flash); err != nil { // go on: a guest must be able to leave a failing disk
-		s.daemon.Report(gatewayapi.Event{
-			Phase:      gatewayapi.Connecting,
-			AtMs:       gatewayapi.Ms(time.Since(s.began)),
+		s.daemon.Report(migratorapi.Event{
+			Phase:      migratorapi.Connecting,
+			AtMs:       migratorapi.Ms(time.Since(s.began)),
 			FlashError: err.Error(),
 		})
 	}
@@ -221,19 +221,19 @@ func (s *source) abandonOn(reason error) {
 	if err := s.guest.Cancel(); err != nil {
 		reason = fmt.Errorf("%w; %w", reason, err)
 	}
-	s.finish(gatewayapi.Failed, reason)
+	s.finish(migratorapi.Failed, reason)
 }
 
 // finish fills in the move's result. err is the reason for a failure, or nil.
-func (s *source) finish(o gatewayapi.Outcome, err error) {
-	if o == gatewayapi.Failed && gatewayapi.IsRefusal(err) {
-		o = gatewayapi.Refused
+func (s *source) finish(o migratorapi.Outcome, err error) {
+	if o == migratorapi.Failed && migratorapi.IsRefusal(err) {
+		o = migratorapi.Refused
 	}
 	s.result.Outcome = o
 	if err != nil {
 		s.result.Reason = err.Error()
 	}
-	s.result.LinkBroke = o == gatewayapi.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
+	s.result.LinkBroke = o == migratorapi.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
 	s.result.TotalS = time.Since(s.began).Seconds()
 	s.result.LinkBytes = s.remote.traffic() - s.before.linkBytes
 	if passes := s.reader.passes.Load(); passes > 0 {
@@ -242,8 +242,8 @@ func (s *source) finish(o gatewayapi.Outcome, err error) {
 	}
 }
 
-func (s *source) phase(p gatewayapi.Phase) {
-	s.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(s.began))})
+func (s *source) phase(p migratorapi.Phase) {
+	s.daemon.Report(migratorapi.Event{Phase: p, AtMs: migratorapi.Ms(time.Since(s.began))})
 }
 
 // close stops the move's goroutines and releases its resources. The outcome must already be decided.

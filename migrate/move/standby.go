@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 
 	"golang.org/x/sys/unix"
 )
@@ -102,7 +102,7 @@ func (s *source) wake(order Order) error {
 	if err := s.remote.Control(link.Frame{Type: link.Move}); err != nil {
 		return s.remote.linkError(link.Broken(err))
 	}
-	s.phase(gatewayapi.Streaming)
+	s.phase(migratorapi.Streaming)
 	s.reader.rest.wake(s.cfg, s.began)
 	return nil
 }
@@ -126,9 +126,9 @@ func (s *source) reportStandby(last usage) usage {
 	elapsed := now.at.Sub(last.at).Seconds()
 	report.LinkBytesPerS = float64(now.linkBytes-last.linkBytes) / elapsed
 	report.CPUPercent = 100 * (now.cpu - last.cpu).Seconds() / elapsed
-	s.daemon.Report(gatewayapi.Event{
-		Phase:   gatewayapi.Streaming,
-		AtMs:    gatewayapi.Ms(time.Since(s.began)),
+	s.daemon.Report(migratorapi.Event{
+		Phase:   migratorapi.Streaming,
+		AtMs:    migratorapi.Ms(time.Since(s.began)),
 		Standby: &report,
 	})
 	return now

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 )
 
@@ -39,9 +39,9 @@ const (
 // for permission and checks the disks and the link. If it returns false and no error, the move continues to send memory
 // and tries again. An error ends the move.
 func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err error) {
-	s.result.EstimateMs = gatewayapi.Ms(d.Estimate)
+	s.result.EstimateMs = migratorapi.Ms(d.Estimate)
 	if d.Verdict == policy.Refuse {
-		return false, gatewayapi.Refuse(errors.New(d.Reason + s.resetHint()))
+		return false, migratorapi.Refuse(errors.New(d.Reason + s.resetHint()))
 	}
 	if granted, err := s.requestStop(ctx); !granted || err != nil {
 		return false, err
@@ -54,7 +54,7 @@ func (s *source) resetHint() string {
 	if s.cfg.FixedMs <= s.cfg.DevicesMs && s.cfg.ResumeLatencyMs == 0 {
 		return ""
 	}
-	return "; " + gatewayapi.ResetHint(s.cfg.Guest)
+	return "; " + migratorapi.ResetHint(s.cfg.Guest)
 }
 
 // requestStop reports whether the daemon has allowed the guest to be stopped. It asks the daemon, unless a request is
@@ -98,7 +98,7 @@ func (s *source) checkBeforeStop(ctx context.Context) (stop bool, err error) {
 
 func (s *source) ask(ctx context.Context) {
 	s.grant.asking = true
-	s.phase(gatewayapi.AskingStop)
+	s.phase(migratorapi.AskingStop)
 	if s.daemon.AllowStop == nil {
 		s.grant.answer <- nil
 		return
@@ -117,7 +117,7 @@ func (s *source) ask(ctx context.Context) {
 func (g *stopGrant) take(answer error) error {
 	g.asking = false
 	if answer != nil {
-		return gatewayapi.Refuse(fmt.Errorf("the stop was not allowed: %w", answer))
+		return migratorapi.Refuse(fmt.Errorf("the stop was not allowed: %w", answer))
 	}
 	g.granted = time.Now()
 	return nil

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // reserveResumeLatency subtracts from the downtime budget the time that the guest needs after its resume to send its
@@ -17,12 +17,12 @@ func (s *source) reserveResumeLatency() {
 
 // checkBudget refuses the move if too little of the downtime budget remains for the stop.
 func (s *source) checkBudget() error {
-	err := gatewayapi.CheckResumeLatency(s.cfg.Guest, s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs,
+	err := migratorapi.CheckResumeLatency(s.cfg.Guest, s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs,
 		s.cfg.ResumeLatencyMs)
 	if err != nil {
 		return err
 	}
-	return gatewayapi.CheckFixed(s.cfg.Guest, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
+	return migratorapi.CheckFixed(s.cfg.Guest, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
 }
 
 // stopLimit returns how long the guest may be stopped before the move must either commit or roll back. switchover.go

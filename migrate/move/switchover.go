@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/timeout"
 )
 
@@ -26,9 +26,9 @@ func (s *source) switchover(ctx context.Context) {
 	limit := t0.Add(s.stopLimit())
 	stopped, cancel := timeout.At(ctx, limit, s.stopLimitText())
 	defer cancel()
-	s.daemon.Report(gatewayapi.Event{
-		Phase:           gatewayapi.Stopped,
-		AtMs:            gatewayapi.Ms(time.Since(s.began)),
+	s.daemon.Report(migratorapi.Event{
+		Phase:           migratorapi.Stopped,
+		AtMs:            migratorapi.Ms(time.Since(s.began)),
 		ResumeLatencyMs: s.cfg.ResumeLatencyMs,
 	})
 	err := s.stopAndSend(stopped, t0)
@@ -60,8 +60,8 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	if err := s.stop(ctx); err != nil {
 		return err
 	}
-	parts.StoppedMs = gatewayapi.Ms(time.Since(t0))
-	s.pause(ctx, gatewayapi.Stopped)
+	parts.StoppedMs = migratorapi.Ms(time.Since(t0))
+	s.pause(ctx, migratorapi.Stopped)
 	s.reader.readToEnd()
 	s.reader.table.ReleaseAll()
 	if err := s.releaseDisks(ctx, t0); err != nil {
@@ -71,24 +71,24 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	if err != nil {
 		return err
 	}
-	parts.RAMEndMs, parts.TailMs = gatewayapi.Ms(end.ramEnd.Sub(t0)), gatewayapi.Ms(end.tailDone.Sub(t0))
-	s.phase(gatewayapi.Draining)
-	s.pause(ctx, gatewayapi.Draining)
+	parts.RAMEndMs, parts.TailMs = migratorapi.Ms(end.ramEnd.Sub(t0)), migratorapi.Ms(end.tailDone.Sub(t0))
+	s.phase(migratorapi.Draining)
+	s.pause(ctx, migratorapi.Draining)
 	if err := s.drain(ctx, end.tail); err != nil {
 		return err
 	}
-	parts.DrainedMs = gatewayapi.Ms(time.Since(t0))
+	parts.DrainedMs = migratorapi.Ms(time.Since(t0))
 	ready, err := s.remote.expect(ctx, link.Ready)
 	if err != nil {
 		return err
 	}
-	parts.ReadyMs = gatewayapi.Ms(time.Since(t0))
+	parts.ReadyMs = migratorapi.Ms(time.Since(t0))
 	s.result.DigestEqual = bytes.Equal(ready.Body, s.reader.table.Digest().Bytes())
 	if !s.result.DigestEqual {
 		return errors.New("the digests differ: the destination's memory does not match the source's")
 	}
-	s.phase(gatewayapi.AtReady)
-	s.pause(ctx, gatewayapi.AtReady)
+	s.phase(migratorapi.AtReady)
+	s.pause(ctx, migratorapi.AtReady)
 	if ctx.Err() != nil {
 		return timeout.Error(ctx, "the destination was ready")
 	}
@@ -174,7 +174,7 @@ func (s *source) sendRest(tail []byte) error {
 // resumed at the source by this process. If the deadline passes while a slow file system creates the file, it removes
 // it and returns an error, so that the move rolls back. If the file cannot be removed, the move counts as committed.
 func (s *source) createMarker(limit time.Time) error {
-	path := filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)
+	path := filepath.Join(s.cfg.RunDir, migratorapi.CommittedMarker)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("mark the move as committed: %w", err)
@@ -193,18 +193,18 @@ func (s *source) createMarker(limit time.Time) error {
 func (s *source) commit(t0 time.Time) {
 	ctx, cancel := timeout.After(context.Background(), runningTimeout, "the %s for RUNNING", runningTimeout)
 	defer cancel()
-	s.phase(gatewayapi.Committed)
-	s.pause(ctx, gatewayapi.Committed)
+	s.phase(migratorapi.Committed)
+	s.pause(ctx, migratorapi.Committed)
 	reason, err := s.awaitRunning(ctx, t0)
-	s.result.StopMs = gatewayapi.Ms(time.Since(t0))
+	s.result.StopMs = migratorapi.Ms(time.Since(t0))
 	if err != nil {
-		s.finish(gatewayapi.InDoubt, err)
+		s.finish(migratorapi.InDoubt, err)
 		return
 	}
 	s.result.Parts.RunningMs = s.result.StopMs
-	s.phase(gatewayapi.Running)
+	s.phase(migratorapi.Running)
 	s.guest.Release()
-	s.finish(gatewayapi.Moved, nil)
+	s.finish(migratorapi.Moved, nil)
 	s.result.Reason = reason
 }
 
@@ -221,7 +221,7 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 				err = fmt.Errorf("COMMIT could not be sent: %w", err)
 				break
 			}
-			s.result.Parts.CommitMs = gatewayapi.Ms(time.Since(t0))
+			s.result.Parts.CommitMs = migratorapi.Ms(time.Since(t0))
 		case f := <-s.remote.frames:
 			if err = checkRunning(f); err == nil {
 				return "", nil
@@ -261,7 +261,7 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 	if !s.cfg.CommitAgain {
 		return "", cause
 	}
-	s.phase(gatewayapi.Unanswered)
+	s.phase(migratorapi.Unanswered)
 	select {
 	case <-s.daemon.Runs:
 		return cause.Error() + "; the daemons confirmed that the guest runs", nil
@@ -271,6 +271,6 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 }
 
 // pause lets a test hold the move in phase p. It blocks only if p is the phase named in the PauseAt setting.
-func (s *source) pause(ctx context.Context, p gatewayapi.Phase) {
+func (s *source) pause(ctx context.Context, p migratorapi.Phase) {
 	s.daemon.pause(ctx, p, s.cfg.PauseAt)
 }

@@ -9,16 +9,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/supervise"
 )
 
 func TestLateMarkerIsRemoved(t *testing.T) {
 	for late, wrong := range map[time.Duration]bool{-time.Hour: false, time.Hour: true} {
-		s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
+		s := &source{cfg: migratorapi.SourceConfig{RunDir: t.TempDir()}}
 		err := s.createMarker(time.Now().Add(-late))
-		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker))
+		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, migratorapi.CommittedMarker))
 		if (err != nil) != wrong || errors.Is(missing, os.ErrNotExist) != wrong {
 			t.Errorf("createMarker(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v",
 				late, err, missing, wrong)
@@ -28,10 +28,10 @@ func TestLateMarkerIsRemoved(t *testing.T) {
 
 // createMarker must not remove a commit marker file that already exists, whether this move or another one created it.
 func TestExistingMarkerIsKept(t *testing.T) {
-	s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
+	s := &source{cfg: migratorapi.SourceConfig{RunDir: t.TempDir()}}
 	for _, deadline := range []time.Time{time.Now().Add(time.Hour), {}} {
 		err := s.createMarker(deadline)
-		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)); missing != nil {
+		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, migratorapi.CommittedMarker)); missing != nil {
 			t.Errorf("createMarker() = %v, Lstat(marker) = %v; want the marker to exist", err, missing)
 		}
 	}
@@ -48,19 +48,19 @@ func TestCleanupIsNotKilled(t *testing.T) {
 		s := moving(&fakeGuest{closing: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }},
 			Daemon{Report: timer.Observe})
 
-		s.phase(gatewayapi.Stopped)
+		s.phase(migratorapi.Stopped)
 		time.Sleep((budgetMs - marginMs) * time.Millisecond)
 		s.rollback(began, context.DeadlineExceeded)
 		s.close()
-		timer.Observe(gatewayapi.Event{Result: &s.result})
+		timer.Observe(migratorapi.Event{Result: &s.result})
 
 		select {
 		case after := <-killed:
-			t.Errorf("the gateway was killed %v after STOP, although the guest resumed after %.0f ms", after,
+			t.Errorf("the migrator was killed %v after STOP, although the guest resumed after %.0f ms", after,
 				s.result.StopMs)
 		default:
 		}
-		if s.result.Outcome != gatewayapi.RolledBack || s.result.StopMs > budgetMs {
+		if s.result.Outcome != migratorapi.RolledBack || s.result.StopMs > budgetMs {
 			t.Errorf("%+v; want rolled back", s.result)
 		}
 	})
@@ -93,7 +93,7 @@ func TestOnlyLANFailureAllowsRetry(t *testing.T) {
 			s.remote.fail(c.broken)
 		}
 		if s.abandonOn(s.remote.rootCause(c.why)); s.result.LinkBroke != c.want ||
-			s.result.Outcome != gatewayapi.Failed {
+			s.result.Outcome != migratorapi.Failed {
 			t.Errorf("%s: %+v; want failed with LinkBroke = %v", name, s.result, c.want)
 		}
 	}

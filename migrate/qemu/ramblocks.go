@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/stream"
 )
@@ -94,10 +94,10 @@ func fits(here map[string]ramBlock, source []stream.Block) error {
 		have, is := here[b.Name]
 		switch {
 		case !is:
-			return gatewayapi.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: "+
+			return migratorapi.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: "+
 				"give it the same devices on both hosts", b.Name))
 		case b.Size != have.size && (have.size == have.most || b.Size > have.most):
-			return gatewayapi.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: "+
+			return migratorapi.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: "+
 				"for firmware and ROMs install the same packages on both hosts (seabios, ovmf, ipxe-qemu), "+
 				"then restart the guest if it still uses the older version",
 				b.Name, b.Size>>10, have.size>>10))

@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/move"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/stream"
@@ -86,7 +86,7 @@ func (s *Source) checkDirtyLog(ctx context.Context) error {
 		return err
 	}
 	if len(backends) > 1 {
-		return gatewayapi.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, "+
+		return migratorapi.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, "+
 			"and without KVM QEMU misses what is written to all but the first: "+
 			"start the guest with one memory backend, or with KVM", len(backends)))
 	}

@@ -6,14 +6,14 @@
 //
 //	trace -> guest's memory -> passes -> pages.Table -> policy -> link -> Figures
 //
-// The pages.Table is the same code that the real migration process (the gateway) uses.
+// The pages.Table is the same code that the real migration process (the migrator) uses.
 //
 // # The model
 //
 // QEMU scans its dirty bitmap as soon as the pages of the previous scan have been read, not when more are requested. It
 // delivers a page with its current content. The page is dirty again if it was written after the scan.
 //
-// The gateway takes ReadPage to read each page and starts passes no more often than PassInterval. A pass after a wait
+// The migrator takes ReadPage to read each page and starts passes no more often than PassInterval. A pass after a wait
 // includes both the pages that QEMU found before the wait and those that it finds afterwards. The reader blocks while
 // QueuePages pages are queued. Waiting contents are overwritten in place, and the number of held pages is limited.
 //

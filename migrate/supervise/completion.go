@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Completion ensures on the destination host that the guest is started once the source has committed the move. Normally
-// the migration process (gateway) starts the guest. If that process exits first, the daemon does.
+// the migration process (migrator) starts the guest. If that process exits first, the daemon does.
 type Completion struct {
 	committed chan struct{} // closed when the source is known to have committed
 	running   chan struct{} // closed when the guest is known to run
@@ -37,14 +37,14 @@ func NewCompletion() *Completion {
 }
 
 // Observe records an event from the destination's migration process. Events must be passed in sequence.
-func (t *Completion) Observe(e gatewayapi.Event) {
+func (t *Completion) Observe(e migratorapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.loaded = t.loaded || e.Phase == gatewayapi.AtReady
+	t.loaded = t.loaded || e.Phase == migratorapi.AtReady
 	switch e.Phase {
-	case gatewayapi.Committed: // the source's COMMIT message has reached this host's migration process
+	case migratorapi.Committed: // the source's COMMIT message has reached this host's migration process
 		t.commits()
-	case gatewayapi.Running:
+	case migratorapi.Running:
 		t.runs()
 	}
 }

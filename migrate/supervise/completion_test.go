@@ -6,18 +6,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // If the destination's migration process reports that it received the source's COMMIT message, and then exits without
 // starting the guest, the daemon starts the guest. It needs no further confirmation from the source.
 func TestDaemonStartsCommittedGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, events := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady},
-			"committed": {gatewayapi.AtReady, gatewayapi.Committed}} {
+		for name, events := range map[string][]migratorapi.Phase{"loaded": {migratorapi.AtReady},
+			"committed": {migratorapi.AtReady, migratorapi.Committed}} {
 			a := NewCompletion()
 			for _, p := range events {
-				a.Observe(gatewayapi.Event{Phase: p})
+				a.Observe(migratorapi.Event{Phase: p})
 			}
 			began := time.Now()
 			runs, why := a.End(context.Background(), false, func() error { return nil })

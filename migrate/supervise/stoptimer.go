@@ -4,24 +4,24 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's migration process
-// (gateway) also enforces a limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under
-// memory or CPU pressure. The daemon kills such a gateway and then handles it like any gateway that died. If the
-// gateway had not committed the move, the daemon resumes the guest. If it had, the cluster decides through the Raft log
+// (migrator) also enforces a limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under
+// memory or CPU pressure. The daemon kills such a migrator and then handles it like any migrator that died. If the
+// migrator had not committed the move, the daemon resumes the guest. If it had, the cluster decides through the Raft log
 // where the guest runs.
 //
-// The gateway is killed at these times after STOP. The budget here excludes the guest's resume latency
-// (gatewayapi/resumelatency.go).
+// The migrator is killed at these times after STOP. The budget here excludes the guest's resume latency
+// (migratorapi/resumelatency.go).
 //
-//	in STOP         budget - 9/10 margin. The gateway should have started its rollback at budget - margin.
+//	in STOP         budget - 9/10 margin. The migrator should have started its rollback at budget - margin.
 //	                Killing the process and resuming the guest took 10 to 25 ms with 2 busy cores.
-//	in ROLLBACK     budget - margin/2, because the gateway's own rollback is faster than the daemon's.
+//	in ROLLBACK     budget - margin/2, because the migrator's own rollback is faster than the daemon's.
 //	after COMMIT    budget, because waiting longer for RUNNING gains nothing.
 //	after RUNNING, RESUMED or the result
-//	                12 s later. The guest runs, but the move ends only when the gateway exits.
+//	                12 s later. The guest runs, but the move ends only when the migrator exits.
 //
 // RUNNING normally follows COMMIT within a few milliseconds. If it does not arrive within the margin, or the link
 // breaks, the daemon repeats COMMIT to the destination's daemon (migrate/DESIGN.md, "COMMIT is sent twice").
@@ -65,21 +65,21 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 func (t *StopTimer) LetRollBack(grace time.Duration) { t.toResume = t.toRun + grace }
 
 // Observe updates the timers for an event from the migration process. Events must be passed in sequence.
-func (t *StopTimer) Observe(e gatewayapi.Event) {
+func (t *StopTimer) Observe(e migratorapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case e.Phase == gatewayapi.Stopped && t.timer == nil:
+	case e.Phase == migratorapi.Stopped && t.timer == nil:
 		t.stopped, t.latency = time.Now(), time.Duration(e.ResumeLatencyMs)*time.Millisecond
 		t.timer = time.AfterFunc(t.toRollBack-t.latency, t.kill)
-	case e.Phase == gatewayapi.Rollback:
+	case e.Phase == migratorapi.Rollback:
 		t.extend(t.toResume - t.latency)
-	case e.Phase == gatewayapi.Committed && t.unanswered == nil:
+	case e.Phase == migratorapi.Committed && t.unanswered == nil:
 		t.extend(t.toRun - t.latency)
 		t.unanswered = time.AfterFunc(t.margin, t.retry)
-	case e.Phase == gatewayapi.Unanswered && t.unanswered != nil && t.unanswered.Stop():
+	case e.Phase == migratorapi.Unanswered && t.unanswered != nil && t.unanswered.Stop():
 		go t.retry()
-	case e.Phase == gatewayapi.Running || e.Phase == gatewayapi.Resumed || e.Phase == "" && e.Result != nil:
+	case e.Phase == migratorapi.Running || e.Phase == migratorapi.Resumed || e.Phase == "" && e.Result != nil:
 		stopTimers(t.timer, t.unanswered, t.ending)
 		t.ending = time.AfterFunc(t.toEnd, t.kill)
 	}
@@ -101,7 +101,7 @@ func stopTimers(timers ...*time.Timer) {
 	}
 }
 
-// Ended stops all timers. Call it when the gateway process has exited, with or without a result.
+// Ended stops all timers. Call it when the migrator process has exited, with or without a result.
 func (t *StopTimer) Ended() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,37 +6,37 @@ import (
 	"testing/synctest"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
-func TestStopTimerKillsStalledGateway(t *testing.T) {
+func TestStopTimerKillsStalledMigrator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budgetMs, marginMs = 240, 120 // kill 132 ms after STOP, 180 ms in ROLLBACK, 240 ms after COMMIT
 		for _, c := range []struct {
 			name   string
-			events []gatewayapi.Event // one after the other
+			events []migratorapi.Event // one after the other
 			least  time.Duration
 			killed bool
 		}{
 			{"it never stopped the guest",
-				[]gatewayapi.Event{{Phase: gatewayapi.Streaming}, {Phase: gatewayapi.AskingStop}}, 0, false},
-			{"silent after STOP", []gatewayapi.Event{{Phase: gatewayapi.Stopped}}, 132 * time.Millisecond, true},
-			{"silent in its roll-back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}},
+				[]migratorapi.Event{{Phase: migratorapi.Streaming}, {Phase: migratorapi.AskingStop}}, 0, false},
+			{"silent after STOP", []migratorapi.Event{{Phase: migratorapi.Stopped}}, 132 * time.Millisecond, true},
+			{"silent in its roll-back", []migratorapi.Event{{Phase: migratorapi.Stopped}, {Phase: migratorapi.Rollback}},
 				180 * time.Millisecond, true},
 			{"silent after STOP, with a resume latency of 40 ms",
-				[]gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
-			{"silent in its roll-back, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped,
-				ResumeLatencyMs: 40}, {Phase: gatewayapi.Rollback}}, 140 * time.Millisecond, true},
-			{"silent after COMMIT", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.AtReady},
-				{Phase: gatewayapi.Committed}}, 240 * time.Millisecond, true},
+				[]migratorapi.Event{{Phase: migratorapi.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
+			{"silent in its roll-back, with a resume latency of 40 ms", []migratorapi.Event{{Phase: migratorapi.Stopped,
+				ResumeLatencyMs: 40}, {Phase: migratorapi.Rollback}}, 140 * time.Millisecond, true},
+			{"silent after COMMIT", []migratorapi.Event{{Phase: migratorapi.Stopped}, {Phase: migratorapi.AtReady},
+				{Phase: migratorapi.Committed}}, 240 * time.Millisecond, true},
 			{"silent after COMMIT, with a resume latency of 40 ms",
-				[]gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.AtReady},
-					{Phase: gatewayapi.Committed}}, 200 * time.Millisecond, true},
-			{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
-				{Phase: gatewayapi.Running}}, 0, false},
-			{"rolled back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback},
-				{Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}}, 0, false},
-			{"refused", []gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}}, 0, false},
+				[]migratorapi.Event{{Phase: migratorapi.Stopped, ResumeLatencyMs: 40}, {Phase: migratorapi.AtReady},
+					{Phase: migratorapi.Committed}}, 200 * time.Millisecond, true},
+			{"the guest runs", []migratorapi.Event{{Phase: migratorapi.Stopped}, {Phase: migratorapi.Committed},
+				{Phase: migratorapi.Running}}, 0, false},
+			{"rolled back", []migratorapi.Event{{Phase: migratorapi.Stopped}, {Phase: migratorapi.Rollback},
+				{Result: &migratorapi.Result{Outcome: migratorapi.RolledBack}}}, 0, false},
+			{"refused", []migratorapi.Event{{Result: &migratorapi.Result{Outcome: migratorapi.Refused}}}, 0, false},
 		} {
 			var after atomic.Int64
 			began := time.Now()
@@ -59,8 +59,8 @@ func TestStopTimerLetsXLResume(t *testing.T) {
 		g := NewStopTimer(100, 50, func() { killed <- time.Now() }, func() {})
 		g.LetRollBack(100 * time.Millisecond)
 		began := time.Now()
-		g.Observe(gatewayapi.Event{Phase: gatewayapi.Stopped})
-		g.Observe(gatewayapi.Event{Phase: gatewayapi.Rollback})
+		g.Observe(migratorapi.Event{Phase: migratorapi.Stopped})
+		g.Observe(migratorapi.Event{Phase: migratorapi.Rollback})
 		if took := (<-killed).Sub(began); took < 200*time.Millisecond {
 			t.Errorf("killed %v after STOP; want not before 200 ms", took)
 		}
@@ -69,18 +69,18 @@ func TestStopTimerLetsXLResume(t *testing.T) {
 
 // A migration process can hang after the guest is running again, even after its last event. The daemon must kill it,
 // because the move ends only when the process exits.
-func TestStopTimerKillsLingeringGateway(t *testing.T) {
+func TestStopTimerKillsLingeringMigrator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		moved := gatewayapi.Event{Result: &gatewayapi.Result{Outcome: gatewayapi.Moved}}
-		for name, events := range map[string][]gatewayapi.Event{
-			"after RUNNING": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
-				{Phase: gatewayapi.Running}},
-			"after its result": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
-				{Phase: gatewayapi.Running}, moved},
-			"after it was refused": {{Phase: gatewayapi.Streaming},
-				{Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}},
-			"after it rolled back": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback},
-				{Phase: gatewayapi.Resumed}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}},
+		moved := migratorapi.Event{Result: &migratorapi.Result{Outcome: migratorapi.Moved}}
+		for name, events := range map[string][]migratorapi.Event{
+			"after RUNNING": {{Phase: migratorapi.Stopped}, {Phase: migratorapi.Committed},
+				{Phase: migratorapi.Running}},
+			"after its result": {{Phase: migratorapi.Stopped}, {Phase: migratorapi.Committed},
+				{Phase: migratorapi.Running}, moved},
+			"after it was refused": {{Phase: migratorapi.Streaming},
+				{Result: &migratorapi.Result{Outcome: migratorapi.Refused}}},
+			"after it rolled back": {{Phase: migratorapi.Stopped}, {Phase: migratorapi.Rollback},
+				{Phase: migratorapi.Resumed}, {Result: &migratorapi.Result{Outcome: migratorapi.RolledBack}}},
 		} {
 			killed := make(chan time.Time, 10)
 			g := NewStopTimer(240, 120, func() { killed <- time.Now() }, func() {})
@@ -92,27 +92,27 @@ func TestStopTimerKillsLingeringGateway(t *testing.T) {
 			select {
 			case at := <-killed:
 				if took := at.Sub(last); took < g.toEnd-20*time.Millisecond {
-					t.Errorf("%s: the gateway was killed %v later; want not before %v", name, took, g.toEnd)
+					t.Errorf("%s: the migrator was killed %v later; want not before %v", name, took, g.toEnd)
 				}
 			case <-time.After(5 * time.Second):
-				t.Errorf("%s: the gateway was not killed", name)
+				t.Errorf("%s: the migrator was not killed", name)
 			}
 			g.Ended()
 		}
 	})
 }
 
-func TestStopTimerSparesExitedGateway(t *testing.T) {
+func TestStopTimerSparesExitedMigrator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var kills atomic.Int64
 		g := NewStopTimer(100, 20, func() { kills.Add(1) }, func() {})
 		g.toEnd = 50 * time.Millisecond
-		g.Observe(gatewayapi.Event{Phase: gatewayapi.Stopped})
-		g.Observe(gatewayapi.Event{Phase: gatewayapi.Running})
+		g.Observe(migratorapi.Event{Phase: migratorapi.Stopped})
+		g.Observe(migratorapi.Event{Phase: migratorapi.Running})
 		g.Ended()
 		time.Sleep(200 * time.Millisecond)
 		if n := kills.Load(); n != 0 {
-			t.Errorf("the exited gateway was killed %d times; want never, because its PID may have been reused", n)
+			t.Errorf("the exited migrator was killed %d times; want never, because its PID may have been reused", n)
 		}
 	})
 }
@@ -121,15 +121,15 @@ func TestStopTimerRepeatsCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			name  string
-			then  []gatewayapi.Event // after COMMIT
+			then  []migratorapi.Event // after COMMIT
 			again int64
 		}{
 			{"silent", nil, 1},
-			{"the phase is reported twice", []gatewayapi.Event{{Phase: gatewayapi.Committed}}, 1},
-			{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Running}}, 0},
-			{"the link broke later", []gatewayapi.Event{{Phase: "none yet"}, {Phase: gatewayapi.Unanswered}}, 1},
-			{"in doubt, and the gateway has ended",
-				[]gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.InDoubt}}}, 0},
+			{"the phase is reported twice", []migratorapi.Event{{Phase: migratorapi.Committed}}, 1},
+			{"the guest runs", []migratorapi.Event{{Phase: migratorapi.Running}}, 0},
+			{"the link broke later", []migratorapi.Event{{Phase: "none yet"}, {Phase: migratorapi.Unanswered}}, 1},
+			{"in doubt, and the migrator has ended",
+				[]migratorapi.Event{{Result: &migratorapi.Result{Outcome: migratorapi.InDoubt}}}, 0},
 		} {
 			var asked, early atomic.Int64
 			began := time.Now()
@@ -139,7 +139,7 @@ func TestStopTimerRepeatsCommit(t *testing.T) {
 					early.Add(1)
 				}
 			})
-			for _, e := range append([]gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}},
+			for _, e := range append([]migratorapi.Event{{Phase: migratorapi.Stopped}, {Phase: migratorapi.Committed}},
 				c.then...) {
 				g.Observe(e)
 			}

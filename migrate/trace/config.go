@@ -3,7 +3,7 @@ package trace
 import (
 	"fmt"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Config configures a recording of a guest's memory writes. A tuning field that is zero gets the default given in its
@@ -20,7 +20,7 @@ type Config struct {
 }
 
 // Recorded is the outcome of a complete recording.
-const Recorded gatewayapi.Outcome = "recorded"
+const Recorded migratorapi.Outcome = "recorded"
 
 // MaxMs is the maximum length of a recording, in ms.
 const MaxMs = 600_000
@@ -31,7 +31,7 @@ func (c *Config) Defaults() error {
 		c.IntervalMs = 100
 	}
 	if c.RAMBytes == 0 {
-		c.RAMBytes = gatewayapi.DefaultRAMBytes
+		c.RAMBytes = migratorapi.DefaultRAMBytes
 	}
 	if c.TimeoutS == 0 {
 		c.TimeoutS = 60 + 2*c.Ms/1000

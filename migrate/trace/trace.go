@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/move"
 	"bumpless/migrate/stream"
 	"bumpless/migrate/timeout"
@@ -21,7 +21,7 @@ const connectTimeout = 60 * time.Second
 type tracer struct {
 	cfg      Config
 	guest    move.Source
-	report   func(gatewayapi.Event)
+	report   func(migratorapi.Event)
 	began    time.Time
 	stream   move.Stream
 	hasher   *digest.Hasher
@@ -39,10 +39,10 @@ type tracer struct {
 // Run records a trace of a running guest. The guest keeps running whatever the outcome. If this process is killed, the
 // stream closes and the hypervisor's migration fails.
 func Run(
-	ctx context.Context, cfg Config, guest move.Source, report func(gatewayapi.Event),
-) (gatewayapi.Result, error) {
+	ctx context.Context, cfg Config, guest move.Source, report func(migratorapi.Event),
+) (migratorapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
-		return gatewayapi.Result{}, err
+		return migratorapi.Result{}, err
 	}
 	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
 		"the recording's time of %d s", cfg.TimeoutS)
@@ -50,24 +50,24 @@ func Run(
 	t := &tracer{cfg: cfg, guest: guest, report: report, began: time.Now()}
 	err := t.run(ctx)
 	guest.Close()
-	result := gatewayapi.Result{
+	result := migratorapi.Result{
 		Outcome:  Recorded,
 		TotalS:   time.Since(t.began).Seconds(),
 		Passes:   t.scans,
 		RAMBytes: t.ram,
 	}
 	if err != nil {
-		result.Outcome, result.Reason = gatewayapi.Failed, err.Error()
+		result.Outcome, result.Reason = migratorapi.Failed, err.Error()
 	}
 	return result, nil
 }
 
 func (t *tracer) run(ctx context.Context) error {
-	t.report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(t.began))})
+	t.report(migratorapi.Event{Phase: migratorapi.Connecting, AtMs: migratorapi.Ms(time.Since(t.began))})
 	if err := t.begin(ctx); err != nil {
 		return err
 	}
-	t.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(t.began))})
+	t.report(migratorapi.Event{Phase: migratorapi.Streaming, AtMs: migratorapi.Ms(time.Since(t.began))})
 	ended := context.AfterFunc(ctx, t.stream.Close) // closing the stream also interrupts read
 	err := t.read(ctx)
 	if ctx.Err() != nil && err != nil {
@@ -133,7 +133,7 @@ func (t *tracer) start(blocks []stream.Block) (err error) {
 		pages += int(b.Pages())
 		t.ram += b.Size
 	}
-	if err := gatewayapi.CheckRAM(t.ram, t.cfg.RAMBytes); err != nil {
+	if err := migratorapi.CheckRAM(t.ram, t.cfg.RAMBytes); err != nil {
 		return err
 	}
 	t.recorder, err = newRecorder(t.cfg.Path, time.Duration(t.cfg.Ms)*time.Millisecond, t.hasher, pages)
@@ -152,10 +152,10 @@ func (t *tracer) endPass(ctx context.Context, stale bool) (complete bool, err er
 		return complete, err
 	}
 	t.scans++
-	t.report(gatewayapi.Event{
-		Phase: gatewayapi.Streaming,
-		AtMs:  gatewayapi.Ms(time.Since(t.began)),
-		Pass:  &gatewayapi.Pass{Number: t.scans, Pages: t.pages},
+	t.report(migratorapi.Event{
+		Phase: migratorapi.Streaming,
+		AtMs:  migratorapi.Ms(time.Since(t.began)),
+		Pass:  &migratorapi.Pass{Number: t.scans, Pages: t.pages},
 	})
 	t.pages = 0
 	if stale {

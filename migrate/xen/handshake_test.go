@@ -16,7 +16,7 @@ var states = map[state]string{
 }
 
 var events = map[string]event{"begin": gotBegin, "ready": gotReady, "runs": gotRuns, "resume": gotResume,
-	"gateway gone": hungUp, "gateway gone, committed": committed, "GO": gotGo, "xl gone": xlGone}
+	"migrator gone": hungUp, "migrator gone, committed": committed, "GO": gotGo, "xl gone": xlGone}
 
 // transcript runs a list of events through the handshake, and returns one line per event with the action and next
 // state.
@@ -49,12 +49,12 @@ func transcript(list string) string {
 
 func TestHandshakeTranscripts(t *testing.T) {
 	for _, c := range []struct{ events, want string }{
-		{"begin; ready; GO; runs; gateway gone; xl gone", `
+		{"begin; ready; GO; runs; migrator gone; xl gone", `
 begin: write "BANNER", answer -> sending
 ready: write "READY" -> yielding
 GO: answer -> yielded
 runs: write "REPORT \x00", answer -> settled
-gateway gone:  -> settled
+migrator gone:  -> settled
 xl gone: END -> settled
 `},
 		{"begin; ready; GO; resume; xl gone", `
@@ -64,35 +64,35 @@ GO: answer -> yielded
 resume: write "REPORT \x01GO", answer -> settled
 xl gone: END -> settled
 `},
-		{"begin; gateway gone", `
+		{"begin; migrator gone", `
 begin: write "BANNER", answer -> sending
-gateway gone: END -> settled
+migrator gone: END -> settled
 `},
-		{"begin; ready; gateway gone; GO; xl gone", `
+		{"begin; ready; migrator gone; GO; xl gone", `
 begin: write "BANNER", answer -> sending
 ready: write "READY" -> yielding
-gateway gone:  -> returning
+migrator gone:  -> returning
 GO: write "REPORT \x01GO", answer -> settled
 xl gone: END -> settled
 `},
-		{"begin; ready; resume; gateway gone; GO", `
+		{"begin; ready; resume; migrator gone; GO", `
 begin: write "BANNER", answer -> sending
 ready: write "READY" -> yielding
 resume:  -> returning
-gateway gone:  -> returning
+migrator gone:  -> returning
 GO: write "REPORT \x01GO", answer -> settled
 `},
-		{"begin; ready; GO; gateway gone", `
+		{"begin; ready; GO; migrator gone", `
 begin: write "BANNER", answer -> sending
 ready: write "READY" -> yielding
 GO: answer -> yielded
-gateway gone: write "REPORT \x01GO" -> settled
+migrator gone: write "REPORT \x01GO" -> settled
 `},
-		{"begin; ready; GO; gateway gone, committed; runs; xl gone", `
+		{"begin; ready; GO; migrator gone, committed; runs; xl gone", `
 begin: write "BANNER", answer -> sending
 ready: write "READY" -> yielding
 GO: answer -> yielded
-gateway gone, committed:  -> yielded
+migrator gone, committed:  -> yielded
 runs: write "REPORT \x00", answer -> settled
 xl gone: END -> settled
 `},

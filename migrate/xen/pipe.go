@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,11 +32,11 @@ const (
 // pipeKeeper is the state of the helper process that keeps the pipes of the source's `xl migrate` open, so that they
 // survive a crash of the migration process.
 type pipeKeeper struct {
-	in, out *os.File // xl's stream, and the pipe for replies to xl
-	state   state
-	gateway *client // the client that sent Begin
-	asked   *client // the client that waits for a reply
-	events  chan notice
+	in, out  *os.File // xl's stream, and the pipe for replies to xl
+	state    state
+	migrator *client // the client that sent Begin
+	asked    *client // the client that waits for a reply
+	events   chan notice
 }
 
 // client is a connection from the migration process or from the daemon.
@@ -87,9 +87,9 @@ func (h *pipeKeeper) run() {
 func (h *pipeKeeper) handle(t notice) bool {
 	switch t.event {
 	case gotBegin:
-		h.gateway = t.by
+		h.migrator = t.by
 	case hungUp:
-		if t.by != h.gateway && h.state != waiting {
+		if t.by != h.migrator && h.state != waiting {
 			return false // the daemon disconnects after each command
 		}
 		if hasCommitted() {
@@ -117,7 +117,7 @@ func (h *pipeKeeper) handle(t notice) bool {
 // hasCommitted reports whether the migration process may have committed the move. It returns false only if the marker
 // file that precedes every commit is known not to exist.
 func hasCommitted() bool {
-	_, err := os.Lstat(gatewayapi.CommittedMarker)
+	_, err := os.Lstat(migratorapi.CommittedMarker)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/move"
 	"bumpless/migrate/timeout"
 
@@ -60,7 +60,7 @@ func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 // Configure returns an error if the move includes local disks.
 func (s *Source) Configure(_ context.Context, withDisks bool) error {
 	if withDisks {
-		return gatewayapi.Refuse(errNoDisks)
+		return migratorapi.Refuse(errNoDisks)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 		return nil, err
 	}
 	defer lock.Close()
-	transport := "exec '" + strings.ReplaceAll(self, "'", `'\''`) + "' gateway " + PipeRole
+	transport := "exec '" + strings.ReplaceAll(self, "'", `'\''`) + "' migrator " + PipeRole
 	if s.xl, err = startXL(func(c *exec.Cmd) { c.Dir, c.ExtraFiles = s.dir, []*os.File{lock} }, "migrate", "-s", "",
 		s.domain, transport); err != nil {
 		return nil, err

@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence"
 	"bumpless/ha/plan"
 )
 
@@ -461,7 +461,7 @@ func EndedMove(outcome, reason, result string) []api.Progress {
 	return p
 }
 
-func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envelope, error) {
+func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]evidence.Envelope, error) {
 	return nil, f.note("records", api.Caller{}, r)
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // echoes reports whether the stream returns a byte that is written to it.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 )
 

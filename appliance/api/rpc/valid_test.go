@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 func TestExpiryAppliesOnlyToUsers(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/output"
+	"bumpless/appliance/evidence/trail"
 )
 
 func (v *Runner) auditCommand() *cobra.Command {

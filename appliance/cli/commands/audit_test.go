@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 )
 
 func TestAuditMergesThePagesOfAllHosts(t *testing.T) {

@@ -189,7 +189,7 @@ func TestExitStatus(t *testing.T) {
 		{"drain that would not end", "host drain host-a --dry-run", &apitest.Daemon{Stays: 1}, Refused},
 		{"drain that would end", "host drain host-a --dry-run", &apitest.Daemon{}, Done},
 		{"drain without waiting", "host drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
-		{"move refused by its gateway", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()},
+		{"move refused by its migrator", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()},
 			Refused},
 		{"move rolled back", "guest move main1 host-b", &apitest.Daemon{Plays: rolledBack}, Failed},
 		{"progress cut off", "guest move main1 host-b", &apitest.Daemon{}, Failed},

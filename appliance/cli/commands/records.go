@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/output"
+	"bumpless/appliance/evidence"
 )
 
 func (v *Runner) recordsCommand() *cobra.Command {
@@ -20,7 +20,7 @@ func (v *Runner) recordsCommand() *cobra.Command {
 		Short: "list the signed records of moves, drains, failovers and drills, or show one",
 		Args:  AtMost("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return v.withRecords(c.Context(), selectRecords(args, limit), func(_ []audit.Envelope, list []audit.Record) error {
+			return v.withRecords(c.Context(), selectRecords(args, limit), func(_ []evidence.Envelope, list []evidence.Record) error {
 				switch {
 				case len(args) == 0:
 					return v.Answer("records", list, func() { output.PrintRecords(v.Screen, list) })
@@ -41,7 +41,7 @@ func (v *Runner) exportRecordsCommand() *cobra.Command {
 		Short: "export a signed record for `history verify`; without ID, all records",
 		Args:  AtMost("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return v.withRecords(c.Context(), selectRecords(args, 0), func(list []audit.Envelope, _ []audit.Record) error {
+			return v.withRecords(c.Context(), selectRecords(args, 0), func(list []evidence.Envelope, _ []evidence.Record) error {
 				for _, e := range list {
 					if err := json.NewEncoder(v.Screen.Out).Encode(e); err != nil {
 						return fmt.Errorf("export records: %w", err)
@@ -65,13 +65,13 @@ func selectRecords(args []string, limit int) api.RecordsRequest {
 }
 
 func (v *Runner) withRecords(
-	ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error,
+	ctx context.Context, r api.RecordsRequest, do func([]evidence.Envelope, []evidence.Record) error,
 ) error {
 	envelopes, err := Get(ctx, v, api.ListRecords, r)
 	if err != nil {
 		return err
 	}
-	list, err := audit.Records(envelopes)
+	list, err := evidence.Records(envelopes)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
 )
 
 // SiteCommand returns `site` with its subcommands for a blank machine. base returns the Machine, the HostFile, the

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"bumpless/appliance/cli/output"
+	"bumpless/appliance/flows/setup"
 	"bumpless/appliance/host/discover"
-	"bumpless/appliance/setup"
 )
 
 // interruptedMachine gets Ctrl-C during its first step.

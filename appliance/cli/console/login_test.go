@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/config"
+	"bumpless/appliance/identity/accounts"
 )
 
 // passwordHash is the hash of the password "correct horse", with few rounds to keep the tests fast.

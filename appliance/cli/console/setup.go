@@ -14,7 +14,7 @@ import (
 
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
 )
 
 // Setup runs `site create` and `site join` at an appliance's console.

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 )
 
 // PrintAudit prints the entries, and then the result of verifying each host's trail.

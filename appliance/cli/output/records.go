@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/ha/replicated"
 )
 
 func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05") }
 
 // PrintRecords prints a table with one line for each audit record.
-func PrintRecords(w io.Writer, list []audit.Record) {
+func PrintRecords(w io.Writer, list []evidence.Record) {
 	rows := [][]string{{"TIME", "RECORD", "WHAT", "VERDICT"}}
 	for _, r := range list {
 		rows = append(rows, []string{clock(r.EndedMs), r.ID, r.Headline(), cmp.Or(r.Verdict.String(), "-")})
@@ -24,7 +24,7 @@ func PrintRecords(w io.Writer, list []audit.Record) {
 }
 
 // PrintRecord prints all details of an audit record.
-func PrintRecord(s *Screen, r audit.Record) {
+func PrintRecord(s *Screen, r evidence.Record) {
 	s.Printf("%s  %s\n%s\n", r.ID, clock(r.EndedMs), r.Text)
 	for _, f := range api.RecordFacts(r) {
 		s.Printf("%-10s %s\n", f.Name, f.Text)
@@ -32,7 +32,7 @@ func PrintRecord(s *Screen, r audit.Record) {
 }
 
 // PrintEvidence prints the result of verifying audit records: each record, the gaps, and a summary.
-func PrintEvidence(s *Screen, r audit.Report) {
+func PrintEvidence(s *Screen, r evidence.Report) {
 	for _, c := range r.Records {
 		state := "signed by " + strings.Join(c.SignedBy, " and ")
 		if c.Problem != "" {
@@ -46,13 +46,13 @@ func PrintEvidence(s *Screen, r audit.Report) {
 	if !r.RevocationsChecked {
 		s.Printf("revoked certificates were not checked: pass --revoked FILE\n")
 	}
-	sound := slices.DeleteFunc(slices.Clone(r.Records), func(c audit.Checked) bool { return c.Problem != "" })
-	verdicts := map[audit.Verdict]int{}
+	sound := slices.DeleteFunc(slices.Clone(r.Records), func(c evidence.Checked) bool { return c.Problem != "" })
+	verdicts := map[evidence.Verdict]int{}
 	for _, c := range sound {
 		verdicts[c.Verdict]++
 	}
-	s.Printf("verdicts: %d passed, %d failed, %d not measured\n", verdicts[audit.Passed], verdicts[audit.Failed],
-		verdicts[audit.NotMeasured])
+	s.Printf("verdicts: %d passed, %d failed, %d not measured\n", verdicts[evidence.Passed], verdicts[evidence.Failed],
+		verdicts[evidence.NotMeasured])
 	s.Printf("%d of %d records are sound, %s between them\n", len(sound), len(r.Records),
 		api.Count(len(r.Missing), "gap"))
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 )
 
 // PrintRevisions prints a table of the configuration's revisions.
@@ -16,7 +16,7 @@ func PrintRevisions(w io.Writer, list []api.ConfigRevision) {
 	rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "REASON"}}
 	for _, r := range list {
 		at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
-		user := r.By.Name + " (" + r.By.Role + ")" + audit.Via(r.By.Name, r.By.Via)
+		user := r.By.Name + " (" + r.By.Role + ")" + evidence.Via(r.By.Name, r.By.Via)
 		rows = append(rows,
 			[]string{strconv.Itoa(r.Revision), at, user, r.Summary, strings.Join(strings.Fields(r.Comment), " ")})
 	}

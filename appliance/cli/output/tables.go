@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
@@ -174,5 +174,5 @@ func PrintEvent(w io.Writer, e api.Event) {
 	}
 	// Keep the event on one line, even if the operator's reason contains newlines.
 	what := strings.ReplaceAll(e.Text, "\n", " ")
-	fmt.Fprintf(w, "%d  %s  %s (%s)%s  %s%s\n", e.Index, at, e.By, e.Role, audit.Via(e.By, e.Via), what, about)
+	fmt.Fprintf(w, "%d  %s  %s (%s)%s  %s%s\n", e.Index, at, e.By, e.Role, evidence.Via(e.By, e.Via), what, about)
 }

@@ -55,7 +55,7 @@ Lines of the kinds guests and explanations also have leader ("" if none is known
 version of the cluster state that they reflect. A status contains both itself.
 
 Field names include their units. Fields may be added, but none changes its meaning within a version.
-The commands run, gateway and completion do not print JSON.
+The commands run, migrator and completion do not print JSON.
 `
 
 const exitHelp = `Exit status:

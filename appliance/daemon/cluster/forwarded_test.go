@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/replicated"
 )
 

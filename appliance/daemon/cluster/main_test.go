@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
-	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/cluster/loop"
+	"bumpless/appliance/daemon/monitor/alarm"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"

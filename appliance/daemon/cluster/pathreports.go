@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/alarm/annunciator"
+	"bumpless/appliance/daemon/monitor/alarm/annunciator"
 )
 
 // PathTimeout returns how long a network path must be unresponsive before an alarm is raised. By default that is 10 s,

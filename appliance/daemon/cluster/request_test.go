@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/cluster/loop"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )

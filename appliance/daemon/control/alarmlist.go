@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/alarm/annunciator"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/monitor/alarm/annunciator"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/replicated"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/alarm/annunciator"
+	"bumpless/appliance/daemon/monitor/alarm/annunciator"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
 	"bumpless/ha/raftlog"

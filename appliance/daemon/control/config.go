@@ -10,7 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/daemon/cluster/siteconfig"
 	"bumpless/ha/replicated"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/cluster/loop"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"

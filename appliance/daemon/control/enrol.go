@@ -15,9 +15,9 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
-	"bumpless/appliance/daemon/trust"
-	"bumpless/appliance/enrolment"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/daemon/identity/trust"
+	"bumpless/appliance/identity/enrolment"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/link"
 )

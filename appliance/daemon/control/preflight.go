@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/guests/instances"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // preflight runs the hosts' checks for a move before the move is proposed: QEMU, memory, station bus and resume
@@ -99,10 +99,10 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 		return 0, fmt.Errorf("host %s: %w", to, err)
 	}
 	resumeLatencyMs = there.ResumeLatencyMs[g.Name]
-	if err := gatewayapi.CheckResumeLatency(g.Name, to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
+	if err := migratorapi.CheckResumeLatency(g.Name, to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
 		return 0, err
 	}
-	if err := gatewayapi.CheckFixed(g.Name, g.BudgetMs, p.marginMs, resumeLatencyMs,
+	if err := migratorapi.CheckFixed(g.Name, g.BudgetMs, p.marginMs, resumeLatencyMs,
 		p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/guests/instances"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"

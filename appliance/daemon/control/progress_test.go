@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/loop"
-	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/cluster/loop"
+	"bumpless/appliance/daemon/guests/moves"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"

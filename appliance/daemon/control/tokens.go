@@ -13,8 +13,8 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
-	"bumpless/appliance/enrolment"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/enrolment"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )

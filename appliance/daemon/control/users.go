@@ -8,7 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/replicated"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 func TestNoUserCreatesAnAccountWithMoreRights(t *testing.T) {

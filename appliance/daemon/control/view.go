@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/trust"
+	"bumpless/appliance/daemon/identity/trust"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/ha/replicated"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/monitor/alarm"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/bridge"
 )

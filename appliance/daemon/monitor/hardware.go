@@ -8,8 +8,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
-	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/cluster/fencing"
+	"bumpless/appliance/daemon/monitor/alarm"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/plan"
 	"bumpless/watchdog/health"

@@ -7,8 +7,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
-	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/cluster/loop"
+	"bumpless/appliance/daemon/monitor/alarm"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/enrolment"
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/identity/enrolment"
 	"bumpless/migrate/listener"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/enrolment"
+	"bumpless/appliance/identity/enrolment"
 )
 
 // daemon counts the requests that reach it.

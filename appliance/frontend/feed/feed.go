@@ -1,5 +1,5 @@
 // Package feed is the protocol by which a front end reads the entries that its host has stored for a receiver outside
-// the site. The daemon's end is package daemon/outbox.
+// the site. The daemon's end is package daemon/evidence/outbox.
 //
 // The front end reads batches in order, and confirms the end of a batch when the receiver has it. After a rewind or a
 // restart, reading continues at the last confirmed position. So a receiver gets each entry at least once, or a report
@@ -15,7 +15,7 @@ import (
 	"io"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 )
 
 // State is what has happened to an alarm.

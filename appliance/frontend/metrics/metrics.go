@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/appliance/frontend"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"

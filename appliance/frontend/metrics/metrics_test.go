@@ -22,7 +22,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/frontend"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/listener"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/appliance/frontend/feed"
 )
 

@@ -20,7 +20,7 @@ import (
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/frontend/feed"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/migrate/link"
 )
 

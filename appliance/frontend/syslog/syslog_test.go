@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
-	"bumpless/appliance/daemon/outbox"
+	"bumpless/appliance/daemon/evidence/outbox"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/frontend/feed"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed/station"
 )
 

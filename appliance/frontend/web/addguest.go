@@ -11,7 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/guestadd"
+	"bumpless/appliance/flows/guestadd"
 	"bumpless/appliance/host/input"
 )
 

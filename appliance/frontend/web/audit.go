@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence/trail"
 )
 
 // listedEntries is the number of entries of the audit trail on one page.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 )
 
 func init() {
@@ -25,7 +25,7 @@ type drillsPage struct {
 	Kinds []drillChoice
 	// Waiting has an alarm for each drill that waits for approval.
 	Waiting []api.Alarm
-	Recent  fetched[[]audit.Record]
+	Recent  fetched[[]evidence.Record]
 }
 
 type drillChoice struct {
@@ -53,13 +53,13 @@ func loadDrills(r *request) (any, error) {
 			p.Waiting = append(p.Waiting, a)
 		}
 	}
-	p.Recent, _ = cached(r, "drills", 10*time.Second, func() (f fetched[[]audit.Record], _ error) { // as in fetch
+	p.Recent, _ = cached(r, "drills", 10*time.Second, func() (f fetched[[]evidence.Record], _ error) { // as in fetch
 		list, err := readRecords(r, api.RecordsRequest{Limit: listedRecords})
 		if err != nil {
 			f.Problem = problemOf(err).Text
 		}
 		for _, record := range list {
-			if record.Kind == audit.Drill {
+			if record.Kind == evidence.Drill {
 				f.Value = append(f.Value, record)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/evidence/trail"
 	"bumpless/ha/plan"
 	"bumpless/watchdog/health"
 )
@@ -44,7 +44,7 @@ func finished(b *browser, page response) response {
 	return page
 }
 
-func envelopeOf(t *testing.T, r audit.Record) audit.Envelope {
+func envelopeOf(t *testing.T, r evidence.Record) evidence.Envelope {
 	r.Version, r.Chain, r.Writer, r.ID = 1, "host-a-abcd", "host-a", fmt.Sprint("host-a-abcd-", r.Number)
 	payload, err := json.Marshal(map[string]any{
 		"_type": "https://in-toto.io/Statement/v1", "predicateType": "urn:x-bumpless:record:1", "subject": []int{}, "predicate": r,
@@ -52,12 +52,12 @@ func envelopeOf(t *testing.T, r audit.Record) audit.Envelope {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return audit.Envelope{PayloadType: "application/vnd.in-toto+json", Payload: payload}
+	return evidence.Envelope{PayloadType: "application/vnd.in-toto+json", Payload: payload}
 }
 
-func serveRecords(h *harness, list ...audit.Envelope) {
+func serveRecords(h *harness, list ...evidence.Envelope) {
 	api.Handle(h.mux, api.ListRecords,
-		func(_ context.Context, _ api.Caller, r api.RecordsRequest) ([]audit.Envelope, error) {
+		func(_ context.Context, _ api.Caller, r api.RecordsRequest) ([]evidence.Envelope, error) {
 			if r.ID != "" {
 				return list[:1], nil
 			}
@@ -87,8 +87,8 @@ func TestPagesEscapeAllText(t *testing.T) {
 	respondWith(h, api.GetStatus, v.Status)
 	respondWith(h, api.GetVersions, api.Versions{Running: markup, UpdatingTo: markup})
 	serveRecords(h,
-		envelopeOf(t, audit.Record{Number: 1, Kind: audit.Drill, Text: markup, Reason: markup, Verdict: audit.Failed}),
-		envelopeOf(t, audit.Record{Number: 2, Kind: audit.Note, About: "host-a-abcd-1", Text: markup}))
+		envelopeOf(t, evidence.Record{Number: 1, Kind: evidence.Drill, Text: markup, Reason: markup, Verdict: evidence.Failed}),
+		envelopeOf(t, evidence.Record{Number: 2, Kind: evidence.Note, About: "host-a-abcd-1", Text: markup}))
 	respondWith(h, api.ListAudit, []api.HostTrail{{Host: markup, Error: markup,
 		Page: trail.Page{Entries: []trail.Entry{{
 			User: markup, Action: markup, Error: markup, Changes: []trail.Change{{Field: markup}},
@@ -225,7 +225,7 @@ func TestFindingIsAccepted(t *testing.T) {
 
 func TestRecordsAreExportedUnchanged(t *testing.T) {
 	h := newHarness(t)
-	record := envelopeOf(t, audit.Record{Number: 1, Kind: audit.Move})
+	record := envelopeOf(t, evidence.Record{Number: 1, Kind: evidence.Move})
 	serveRecords(h, record, record)
 	line, err := json.Marshal(record)
 	if err != nil {

@@ -23,11 +23,11 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/identity/accounts"
 	"bumpless/ha/plan"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/appliance/host/clock"
 )
 
@@ -33,11 +33,11 @@ func init() {
 	addFuncs(template.FuncMap{"verdictSymbol": symbolOfVerdict})
 }
 
-func symbolOfVerdict(v audit.Verdict) string {
+func symbolOfVerdict(v evidence.Verdict) string {
 	switch v {
-	case audit.Passed:
+	case evidence.Passed:
 		return "fine"
-	case audit.Failed:
+	case evidence.Failed:
 		return "caution"
 	}
 	return "unknown"
@@ -58,23 +58,23 @@ func inTurn(r *request, do func(context.Context) error) error {
 }
 
 // readRecords returns records, the newest first.
-func readRecords(r *request, in api.RecordsRequest) (list []audit.Record, err error) {
+func readRecords(r *request, in api.RecordsRequest) (list []evidence.Record, err error) {
 	err = inTurn(r, func(ctx context.Context) error {
 		envelopes, err := api.ListRecords.Call(ctx, r.Conn, in)
 		if err == nil {
-			list, err = audit.Records(envelopes)
+			list, err = evidence.Records(envelopes)
 		}
 		return err
 	})
-	slices.SortStableFunc(list, func(a, b audit.Record) int { return cmp.Compare(b.EndedMs, a.EndedMs) })
+	slices.SortStableFunc(list, func(a, b evidence.Record) int { return cmp.Compare(b.EndedMs, a.EndedMs) })
 	return list, err
 }
 
 type recordPage struct {
-	audit.Record
+	evidence.Record
 	Facts []api.Fact
 	// Notes has the notes about the record that are among the newest records.
-	Notes []audit.Record
+	Notes []evidence.Record
 }
 
 func loadRecord(r *request) (any, error) {
@@ -88,7 +88,7 @@ func loadRecord(r *request) (any, error) {
 	}
 	p := recordPage{Record: list[0], Facts: api.RecordFacts(list[0])}
 	list, err = readRecords(r, api.RecordsRequest{Limit: listedRecords})
-	p.Notes = slices.DeleteFunc(list, func(note audit.Record) bool { return note.About != id })
+	p.Notes = slices.DeleteFunc(list, func(note evidence.Record) bool { return note.About != id })
 	return p, err
 }
 
@@ -98,14 +98,14 @@ const exportTimeout = 2 * time.Minute
 // exportRecords sends one signed record, or all, in the format of `history export`.
 func exportRecords(w http.ResponseWriter, r *request) error {
 	id := r.FormValue("id")
-	if id != "" && !audit.ValidID(id) {
+	if id != "" && !evidence.ValidID(id) {
 		return notFound("No record has the ID %.80q.", id)
 	}
 	if !r.server.downloads.take(maxTransfers) {
 		return errTransfers
 	}
 	defer r.server.downloads.release()
-	var list []audit.Envelope
+	var list []evidence.Envelope
 	if err := inTurn(r, func(ctx context.Context) (err error) {
 		list, err = api.ListRecords.Call(ctx, r.Conn, api.RecordsRequest{ID: id})
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/update"
+	"bumpless/appliance/flows/update"
 	"bumpless/ha/plan"
 	"bumpless/image/bundle"
 )

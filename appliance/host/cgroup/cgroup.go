@@ -3,7 +3,7 @@
 //
 //	bumpless.slice                 has priority for CPU and disk, and the memory reserved for guests
 //	  bumpless.service
-//	    manager                    the daemon and gateways
+//	    manager                    the daemon and migrators
 //	    GUEST.EPOCH                the QEMU process of one instance
 //	system.slice, user.slice       everything else, kept off the guests' CPUs
 //

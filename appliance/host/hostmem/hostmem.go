@@ -93,7 +93,7 @@ func bytesIn(file, key string) (int64, error) {
 }
 
 // TakenMiB returns the memory that a process has allocated: its private pages, plus the blocks of its open memfds.
-// The resident set alone would miss memfd pages that a gateway wrote and the process has not touched yet.
+// The resident set alone would miss memfd pages that a migrator wrote and the process has not touched yet.
 func TakenMiB(pid int) (int, error) {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	b, err := os.ReadFile(filepath.Join(proc, "statm"))

@@ -70,7 +70,7 @@ func TestTightestCgroupLimitApplies(t *testing.T) {
 	}
 }
 
-// During a move, the gateway writes the guest's memory without QEMU touching it. Those pages must count.
+// During a move, the migrator writes the guest's memory without QEMU touching it. Those pages must count.
 func TestTakenCountsUntouchedMemfd(t *testing.T) {
 	const mib = 64
 	fd, err := unix.MemfdCreate("guest", unix.MFD_CLOEXEC)

@@ -60,7 +60,7 @@ func (p *Pair) MigrateNative(ctx context.Context, n Native, epoch uint64, budget
 			return r, err
 		}
 	}
-	// Preallocate the destination's memory before the move, as the Bumpless gateway does.
+	// Preallocate the destination's memory before the move, as the Bumpless migrator does.
 	taken := map[string]any{"path": "/objects/pc.ram", "property": "prealloc", "value": true}
 	if err := destination.Execute(ctx, "qom-set", taken, nil); err != nil {
 		return r, err

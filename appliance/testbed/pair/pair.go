@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"

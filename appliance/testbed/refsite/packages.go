@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/flows/setup"
 	"bumpless/appliance/host/atomicfile"
-	"bumpless/appliance/setup"
 	"bumpless/appliance/testbed"
 )
 

@@ -16,11 +16,11 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/audit/trail"
-	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/evidence/trail"
+	"bumpless/appliance/identity/pki"
+	"bumpless/appliance/storage/backup"
 	"bumpless/appliance/testbed/repo"
 	"bumpless/ha/replicated"
 	"bumpless/image/bundle"
@@ -165,12 +165,12 @@ func TestReleasedFormatOfSiteAndHostFiles(t *testing.T) {
 }
 
 // signers creates a CA with two hosts, and copies only its certificate into dir.
-func signers(t *testing.T, dir string) (list []*audit.Signer) {
+func signers(t *testing.T, dir string) (list []*evidence.Signer) {
 	keys := t.TempDir()
 	ca := get(pki.Init(keys, "north"))(t)
 	for _, host := range []string{"host-a", "host-b"} {
 		Must(t, ca.Host(host))
-		list = append(list, get(audit.LoadSigner(keys+"/"+host+".crt", keys+"/"+host+".key"))(t))
+		list = append(list, get(evidence.LoadSigner(keys+"/"+host+".crt", keys+"/"+host+".key"))(t))
 	}
 	WriteFile(t, dir, "ca.crt", ReadFile(t, keys, "ca.crt"))
 	return list
@@ -178,29 +178,29 @@ func signers(t *testing.T, dir string) (list []*audit.Signer) {
 
 func TestReleasedFormatOfRecords(t *testing.T) {
 	Check(t, "records", func(t *testing.T, dir string) {
-		hosts, store := signers(t, dir), get(audit.Open(filepath.Join(dir, "store")))(t)
+		hosts, store := signers(t, dir), get(evidence.Open(filepath.Join(dir, "store")))(t)
 		var export []byte
 		for range 2 {
-			r := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, BeganMs: 1, EndedMs: 2,
+			r := evidence.Record{Site: "north", Writer: "host-a", Kind: evidence.Move, BeganMs: 1, EndedMs: 2,
 				Text: "main1 was moved", Outcome: "moved"}.Evaluate()
-			export = append(export, line(t, get(store.Write(r, func(e audit.Envelope) []audit.Signature {
-				return []audit.Signature{get(hosts[0].Sign(e))(t), get(hosts[1].Sign(e))(t)}
+			export = append(export, line(t, get(store.Write(r, func(e evidence.Envelope) []evidence.Signature {
+				return []evidence.Signature{get(hosts[0].Sign(e))(t), get(hosts[1].Sign(e))(t)}
 			}))(t))...)
 		}
 		WriteFile(t, dir, "export.jsonl", export)
-		var all audit.Record
+		var all evidence.Record
 		Fill(&all)
 		WriteFile(t, dir, "all-fields.json", line(t, all))
 	}, func(t *testing.T, dir string) {
-		list := get(audit.Read(bytes.NewReader(ReadFile(t, dir, "export.jsonl"))))(t)
-		report := get(audit.Verify(list, get(audit.Authority(dir+"/ca.crt"))(t), nil))(t)
+		list := get(evidence.Read(bytes.NewReader(ReadFile(t, dir, "export.jsonl"))))(t)
+		report := get(evidence.Verify(list, get(evidence.Authority(dir+"/ca.crt"))(t), nil))(t)
 		if !report.Sound() || len(report.Records) != 2 {
 			t.Errorf("Verify() = %+v; want 2 sound records", report)
 		}
-		if store := get(audit.Open(dir + "/store"))(t); len(store.List()) != 2 || len(store.Damaged()) > 0 {
+		if store := get(evidence.Open(dir + "/store"))(t); len(store.List()) != 2 || len(store.Damaged()) > 0 {
 			t.Errorf("the store has %d records and the damage %q; want 2 and none", len(store.List()), store.Damaged())
 		}
-		var all audit.Record
+		var all evidence.Record
 		Must(t, json.Unmarshal(ReadFile(t, dir, "all-fields.json"), &all))
 		Kept(t, "record", ReadFile(t, dir, "all-fields.json"), all)
 	})
@@ -240,7 +240,7 @@ func TestReleasedFormatOfBackups(t *testing.T) {
 	open := func(t *testing.T, dir string) (backup.Store, backup.Trust) {
 		store := get(backup.OpenDir(dir))(t)
 		t.Cleanup(func() { store.Close() })
-		return store, backup.Trust{Site: "north", Authority: get(audit.Authority(dir + "/ca.crt"))(t)}
+		return store, backup.Trust{Site: "north", Authority: get(evidence.Authority(dir + "/ca.crt"))(t)}
 	}
 	Check(t, "backup", func(t *testing.T, dir string) {
 		key, public, err := backup.NewKey()

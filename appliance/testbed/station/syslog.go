@@ -14,7 +14,7 @@ import (
 	"github.com/leodido/go-syslog/v4/octetcounting"
 	"github.com/leodido/go-syslog/v4/rfc5424"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // UtilityCertificate creates a CA in dir that stands for the utility's own CA, and returns a server certificate for

@@ -21,7 +21,7 @@ import (
 )
 
 // A host's guest_cpus are reserved for vCPU threads. Everything else runs on the other CPUs: the daemon, the
-// gateways of moves, and the QEMU threads that do I/O, allocate memory and migrate. A move therefore takes no CPU
+// migrators of moves, and the QEMU threads that do I/O, allocate memory and migrate. A move therefore takes no CPU
 // time from a guest, even if the guest keeps its CPU busy.
 
 // initialAffinity returns the CPUs that this process had before the first call of KeepOff.

@@ -3,7 +3,7 @@
 // Every instance of a guest has a directory, RunDir/g/GUEST.EPOCH:
 //
 //	qmp.sock        QMP monitor for the daemon
-//	move.sock       QMP monitor reserved for a migration gateway
+//	move.sock       QMP monitor reserved for a migration migrator
 //	output          FIFO into which QEMU prints
 //	qemu.log        the last part of QEMU's output, at most 1 MiB
 //	incoming        exists until an incoming instance first runs

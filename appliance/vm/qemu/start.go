@@ -196,13 +196,13 @@ func unlimitLocked(pid int, s vm.Spec) error {
 	return nil
 }
 
-// memory returns the QEMU arguments for the guest's RAM. The RAM is a shared memfd, so that the gateway can write an
-// incoming guest's pages directly (package gateway, "Guest RAM at the destination"). The backend has the machine's
+// memory returns the QEMU arguments for the guest's RAM. The RAM is a shared memfd, so that the migrator can write an
+// incoming guest's pages directly (package migrator, "Guest RAM at the destination"). The backend has the machine's
 // default RAM name, which also appears in the migration stream. A guest can therefore move to and from a QEMU whose
 // memory is not shared. For machine types whose RAM name is unknown, the memory is not shared.
 //
 // All memory is allocated at startup, so that neither the guest nor a move waits for a page later. That takes 16 ms
-// for 160 MiB and 90 ms for 1 GiB. For an incoming guest, the gateway first clears the memory and then triggers the
+// for 160 MiB and 90 ms for 1 GiB. For an incoming guest, the migrator first clears the memory and then triggers the
 // allocation.
 func memory(s vm.Spec, incoming bool) []string {
 	a := []string{"-m", strconv.Itoa(s.MemoryMiB)}

@@ -58,7 +58,7 @@ func TestInstanceArguments(t *testing.T) {
 	}
 	incoming, err := arguments(spec, "/d", true)
 	if strings.Contains(strings.Join(incoming, " "), "prealloc") {
-		t.Error("an incoming instance preallocates its memory before the gateway has cleared it")
+		t.Error("an incoming instance preallocates its memory before the migrator has cleared it")
 	}
 	if err != nil || !slices.Contains(incoming, "-incoming") || !slices.Contains(incoming, "-S") {
 		t.Errorf("arguments() of an incoming instance = %v, %v; want -S -incoming", incoming, err)

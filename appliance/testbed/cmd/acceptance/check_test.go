@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
 	. "bumpless/appliance/testbed/refsite"
@@ -105,14 +105,14 @@ func recordedCapture() capture {
 }
 
 // goodRecord describes the move in recordedCapture.
-func goodRecord() audit.Record {
-	return audit.Record{
-		Kind: audit.Move, Outcome: audit.OutcomeMoved, BeganMs: at(16_000).UnixMilli(), EndedMs: at(28_000).UnixMilli(),
-		Before:  []audit.Place{{Guest: Main1, Host: HostA}},
-		After:   []audit.Place{{Guest: Main1, Host: HostB}},
+func goodRecord() evidence.Record {
+	return evidence.Record{
+		Kind: evidence.Move, Outcome: evidence.OutcomeMoved, BeganMs: at(16_000).UnixMilli(), EndedMs: at(28_000).UnixMilli(),
+		Before:  []evidence.Place{{Guest: Main1, Host: HostA}},
+		After:   []evidence.Place{{Guest: Main1, Host: HostB}},
 		Figures: []byte(`{"stop_ms": 80, "total_s": 3}`),
-		Limits:  audit.WithinBudget(Main1, 500),
-		Measured: []audit.Measurement{{
+		Limits:  evidence.WithinBudget(Main1, 500),
+		Measured: []evidence.Measurement{{
 			Host: HostA, Guest: Main1, FromUs: at(15_980).UnixMicro(), ToUs: at(28_020).UnixMicro(), Frames: 296,
 			GapMs: 240, GapFromUs: at(20_000).UnixMicro(), GapToUs: at(20_240).UnixMicro(),
 			IntervalMs: 40, MinBlackoutMs: new(200.0), Instances: 1,
@@ -121,25 +121,25 @@ func goodRecord() audit.Record {
 }
 
 func TestCheckRecordFindsEachFalseFigure(t *testing.T) {
-	for want, change := range map[string]func(*audit.Record){
-		"":                         func(*audit.Record) {},
-		"gap_ms is 100.0":          func(r *audit.Record) { r.Measured[0].GapMs = 100 },
-		"gap_ms is 400.0":          func(r *audit.Record) { r.Measured[0].GapMs = 400 },
-		"gap_from_us":              func(r *audit.Record) { r.Measured[0].GapFromUs -= 2e6 },
-		"interval_ms is 60.0":      func(r *audit.Record) { r.Measured[0].IntervalMs = 60 },
-		"blackout_ms is 150.0":     func(r *audit.Record) { r.Measured[0].MinBlackoutMs = new(150.0) },
-		"frames is 297.0":          func(r *audit.Record) { r.Measured[0].Frames++ },
-		"lost_goose is 2.0":        func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
-		"the value is 20.0":        func(r *audit.Record) { r.Limits[0].Measured = new(20.0) },
-		"it was not measured":      func(r *audit.Record) { r.Limits[0].Measured = nil },
-		"the lower bound is 20.0":  func(r *audit.Record) { r.Limits[0].Bounds[0] = 20 },
-		"the upper bound is 100.0": func(r *audit.Record) { r.Limits[0].Bounds[1] = 100 },
-		"stop_ms is 800.0":         func(r *audit.Record) { r.Stops = []audit.Stop{{Guest: Main1, Ms: new(800.0)}} },
-		"the limit is 100":         func(r *audit.Record) { r.Limits[0].Max = 100 },
-		"the value is 2.0":         func(r *audit.Record) { r.Limits[1].Measured = new(2.0) },
-		"after: main1 is on":       func(r *audit.Record) { r.After[0].Host = HostA },
-		"stop_ms is 900.0":         func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
-		"did not change its host":  func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
+	for want, change := range map[string]func(*evidence.Record){
+		"":                         func(*evidence.Record) {},
+		"gap_ms is 100.0":          func(r *evidence.Record) { r.Measured[0].GapMs = 100 },
+		"gap_ms is 400.0":          func(r *evidence.Record) { r.Measured[0].GapMs = 400 },
+		"gap_from_us":              func(r *evidence.Record) { r.Measured[0].GapFromUs -= 2e6 },
+		"interval_ms is 60.0":      func(r *evidence.Record) { r.Measured[0].IntervalMs = 60 },
+		"blackout_ms is 150.0":     func(r *evidence.Record) { r.Measured[0].MinBlackoutMs = new(150.0) },
+		"frames is 297.0":          func(r *evidence.Record) { r.Measured[0].Frames++ },
+		"lost_goose is 2.0":        func(r *evidence.Record) { r.Measured[0].LostGOOSE = 2 },
+		"the value is 20.0":        func(r *evidence.Record) { r.Limits[0].Measured = new(20.0) },
+		"it was not measured":      func(r *evidence.Record) { r.Limits[0].Measured = nil },
+		"the lower bound is 20.0":  func(r *evidence.Record) { r.Limits[0].Bounds[0] = 20 },
+		"the upper bound is 100.0": func(r *evidence.Record) { r.Limits[0].Bounds[1] = 100 },
+		"stop_ms is 800.0":         func(r *evidence.Record) { r.Stops = []evidence.Stop{{Guest: Main1, Ms: new(800.0)}} },
+		"the limit is 100":         func(r *evidence.Record) { r.Limits[0].Max = 100 },
+		"the value is 2.0":         func(r *evidence.Record) { r.Limits[1].Measured = new(2.0) },
+		"after: main1 is on":       func(r *evidence.Record) { r.After[0].Host = HostA },
+		"stop_ms is 900.0":         func(r *evidence.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
+		"did not change its host":  func(r *evidence.Record) { r.BeganMs = at(27_000).UnixMilli() },
 	} {
 		r := goodRecord()
 		change(&r)
@@ -148,7 +148,7 @@ func TestCheckRecordFindsEachFalseFigure(t *testing.T) {
 }
 
 func TestEachMoveNeedsARecord(t *testing.T) {
-	checkError(t, "with the record", goodCapture().allRecorded([]audit.Record{goodRecord()}), "")
+	checkError(t, "with the record", goodCapture().allRecorded([]evidence.Record{goodRecord()}), "")
 	checkError(t, "without it", goodCapture().allRecorded(nil), "no record shows that main1 came to host-b")
 }
 

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
 )
 
 // awaitRecords waits until the site has a record of all that the listener has seen, and returns the records.
-func (s *story) awaitRecords() (exported []byte, records []audit.Record, err error) {
+func (s *story) awaitRecords() (exported []byte, records []evidence.Record, err error) {
 	err = s.await("the last records to be signed", time.Second, func() (err error) {
 		if exported, err = s.quietly("history", "export"); err != nil {
 			return err
@@ -62,9 +62,9 @@ func (s *story) verifyRecords() error {
 }
 
 // parseRecords decodes the output of `bumpless history export`.
-func parseRecords(exported []byte) (list []audit.Record, err error) {
+func parseRecords(exported []byte) (list []evidence.Record, err error) {
 	for line := range bytes.Lines(exported) {
-		var e audit.Envelope
+		var e evidence.Envelope
 		if err := json.Unmarshal(line, &e); err != nil {
 			return nil, fmt.Errorf("exported record %d: %w", len(list)+1, err)
 		}
@@ -77,14 +77,14 @@ func parseRecords(exported []byte) (list []audit.Record, err error) {
 	return list, nil
 }
 
-func periodOf(r audit.Record) period {
+func periodOf(r evidence.Record) period {
 	return period{time.UnixMilli(r.BeganMs), time.UnixMilli(r.EndedMs)}
 }
 
 // complete returns an error if a chain has a hole. A host that was off fetches the records that it has missed.
-func complete(records []audit.Record) error {
+func complete(records []evidence.Record) error {
 	for _, r := range records {
-		previous := func(x audit.Record) bool { return x.Chain == r.Chain && x.Number == r.Number-1 }
+		previous := func(x evidence.Record) bool { return x.Chain == r.Chain && x.Number == r.Number-1 }
 		if r.Number > 1 && !slices.ContainsFunc(records, previous) {
 			return fmt.Errorf("the record before %s is missing", r.ID)
 		}
@@ -93,12 +93,12 @@ func complete(records []audit.Record) error {
 }
 
 // allRecorded returns an error unless each move and each failover that the listener saw has a record.
-func (c capture) allRecorded(records []audit.Record) error {
+func (c capture) allRecorded(records []evidence.Record) error {
 	for _, guest := range refsite.Guests {
 		for before, after := range changes(c.reports[guest]) {
-			describes := func(r audit.Record) bool {
-				named := slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest == guest })
-				return named && r.Kind != audit.Drain && periodOf(r).widen(c.lag()).contains(after.At)
+			describes := func(r evidence.Record) bool {
+				named := slices.ContainsFunc(r.Limits, func(l evidence.Limit) bool { return l.Guest == guest })
+				return named && r.Kind != evidence.Drain && periodOf(r).widen(c.lag()).contains(after.At)
 			}
 			if before.Source != after.Source && !c.wipe.contains(after.At) && !slices.ContainsFunc(records, describes) {
 				return fmt.Errorf("no record shows that %s came to %s at %s", guest, after.Source, c.at(after.At))
@@ -119,7 +119,7 @@ const (
 func (c capture) lag() time.Duration { return stateLag + c.clockError }
 
 // checkRecord returns an error for each figure of r that contradicts the capture.
-func (c capture) checkRecord(r audit.Record) error {
+func (c capture) checkRecord(r evidence.Record) error {
 	p := periodOf(r)
 	var errs []error
 	for _, m := range r.Measured {
@@ -143,7 +143,7 @@ func (c capture) checkRecord(r audit.Record) error {
 	for _, place := range r.After {
 		errs = append(errs, c.checkPlace("after", place, p.to))
 	}
-	if (r.Kind == audit.Move || r.Kind == audit.Evacuation) && len(r.Limits) > 0 {
+	if (r.Kind == evidence.Move || r.Kind == evidence.Evacuation) && len(r.Limits) > 0 {
 		errs = append(errs, c.checkMove(r, r.Limits[0].Guest))
 	}
 	return errors.Join(errs...)
@@ -194,7 +194,7 @@ func (c capture) gapAt(frames observer.Sightings, t time.Time) period {
 }
 
 // checkMeasurement returns an error unless all figures of m agree with the capture at one offset of the host's clock.
-func (c capture) checkMeasurement(m audit.Measurement) error {
+func (c capture) checkMeasurement(m evidence.Measurement) error {
 	for offset := -c.clockError; offset < c.clockError; offset += portDelay / 2 {
 		if c.checkMeasurementAt(m, offset) == nil {
 			return nil
@@ -203,7 +203,7 @@ func (c capture) checkMeasurement(m audit.Measurement) error {
 	return c.checkMeasurementAt(m, 0)
 }
 
-func (c capture) checkMeasurementAt(m audit.Measurement, offset time.Duration) error {
+func (c capture) checkMeasurementAt(m evidence.Measurement, offset time.Duration) error {
 	at := func(us int64) time.Time { return time.UnixMicro(us).Add(offset) }
 	if m.ToUs == 0 { // the host states that it did not listen
 		return inRange("frames", float64(m.Frames), 0, 0)
@@ -269,8 +269,8 @@ func lostFrames(frames observer.Sightings, p period) (lost int) {
 }
 
 // checkLimit compares a limit's value with the guest's reports, which are more frequent than its supervised stream.
-func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
-	passed := r.Verdict == audit.Passed
+func (c capture) checkLimit(l evidence.Limit, r evidence.Record) error {
+	passed := r.Verdict == evidence.Passed
 	if l.Measured == nil {
 		if passed {
 			return errors.New("it was not measured, but the verdict is passed")
@@ -280,7 +280,7 @@ func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
 	p, reports := periodOf(r).widen(c.lag()), c.reports[l.Guest]
 	value := float64(within(reports, p).MaxInstances())
 	err := inRange("the value", *l.Measured, value, value)
-	if l.Metric != audit.Instances {
+	if l.Metric != evidence.Instances {
 		blackout := max(0, gapsEnding(reports, p).length()-c.interval)
 		value, err = milliseconds(blackout), c.checkBlackout(l, blackout)
 	}
@@ -291,7 +291,7 @@ func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
 }
 
 // checkBlackout compares the value and the bounds of a measured blackout or delay with the listener's blackout.
-func (c capture) checkBlackout(l audit.Limit, blackout time.Duration) error {
+func (c capture) checkBlackout(l evidence.Limit, blackout time.Duration) error {
 	// A host cannot see at which time between two frames of the supervised stream the guest stopped.
 	_, interval := c.supervised(l.Guest)
 	tolerance := interval + 2*c.interval
@@ -310,7 +310,7 @@ func (c capture) checkBlackout(l audit.Limit, blackout time.Duration) error {
 }
 
 // checkPlace returns an error if a guest was publishing around time t, but not from the host that a record names.
-func (c capture) checkPlace(field string, place audit.Place, t time.Time) error {
+func (c capture) checkPlace(field string, place evidence.Place, t time.Time) error {
 	p := period{t, t}.widen(c.lag() + c.budget)
 	seen := within(c.reports[place.Guest], p)
 	down := len(seen) == 0 || longestGap(c.reports[place.Guest], p).length() > c.budget+c.interval
@@ -321,12 +321,12 @@ func (c capture) checkPlace(field string, place audit.Place, t time.Time) error 
 }
 
 // checkMove compares the outcome and the migration process's figures of a move with the capture.
-func (c capture) checkMove(r audit.Record, guest string) error {
+func (c capture) checkMove(r evidence.Record, guest string) error {
 	p, moved := periodOf(r).widen(c.lag()), false
 	for before, after := range changes(within(c.reports[guest], p)) {
 		moved = moved || before.Report.BootID == after.Report.BootID
 	}
-	if r.Outcome == audit.OutcomeMoved && !moved {
+	if r.Outcome == evidence.OutcomeMoved && !moved {
 		return errors.New("the outcome is moved, but the guest did not change its host")
 	}
 	if len(r.Figures) == 0 {

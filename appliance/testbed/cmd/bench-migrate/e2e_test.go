@@ -9,12 +9,12 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/repo"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/migrator"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
+	if len(os.Args) == 3 && os.Args[1] == "migrator" {
+		os.Exit(migrator.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
 	testbed.Enter()
 	os.Exit(m.Run())

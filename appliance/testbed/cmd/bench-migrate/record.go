@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/qemu"
 	"bumpless/migrate/trace"
 )
@@ -50,10 +50,10 @@ func (g *rig) record(ctx context.Context, s selection, dir string) error {
 }
 
 // trace records the guest's memory writes and saves the compressed trace at path.
-func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error) {
+func (g *rig) trace(ctx context.Context, path string) (migratorapi.Result, error) {
 	dir, err := os.MkdirTemp(g.Dir, "trace")
 	if err != nil {
-		return gatewayapi.Result{}, err
+		return migratorapi.Result{}, err
 	}
 	cfg := trace.Config{
 		Guest:      guestName,
@@ -63,7 +63,7 @@ func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error)
 		IntervalMs: recordIntervalMs,
 		RAMBytes:   g.ramBytes(),
 	}
-	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {})
+	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(migratorapi.Event) {})
 	if err != nil {
 		return r, err
 	}

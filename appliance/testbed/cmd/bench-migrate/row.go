@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/testbed/rows"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Row is the result of one measured migration, and an element of out/bench/migrate.json.
@@ -19,7 +19,7 @@ type Row struct {
 	Outcome string `json:"outcome"`
 	Reason  string `json:"reason,omitempty"`
 	// PreparationS is the time before the migration request. It covers starting the destination instance, allocating
-	// its memory and, for Bumpless, starting both gateways.
+	// its memory and, for Bumpless, starting both migrators.
 	PreparationS float64 `json:"preparation_s"`
 	// TotalS is the time from the migration request until the guest runs again on either host.
 	TotalS float64 `json:"total_s"`
@@ -30,17 +30,17 @@ type Row struct {
 	BudgetMs   int     `json:"budget_ms"`
 	// LinkBytes counts complete frames in both directions at the hosts' ports.
 	LinkBytes    int64   `json:"link_bytes"`
-	GatewayCPUS  float64 `json:"gateway_cpu_s"` // sum of both gateways
-	CorruptPages uint64  `json:"corrupt_pages"` // found by the guest after the move
+	MigratorCPUS float64 `json:"migrator_cpu_s"` // sum of both migrators
+	CorruptPages uint64  `json:"corrupt_pages"`  // found by the guest after the move
 	// The remaining fields are set only for moves by Bumpless. They give the duration of the first pass over the
 	// guest's memory (in which each page is sent or postponed), the number of passes, and the parts of the time for
 	// which the guest was stopped.
-	FirstPassS float64               `json:"first_pass_s,omitempty"`
-	Passes     uint32                `json:"passes,omitempty"`
-	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
+	FirstPassS float64                `json:"first_pass_s,omitempty"`
+	Passes     uint32                 `json:"passes,omitempty"`
+	Parts      *migratorapi.StopParts `json:"parts,omitempty"`
 }
 
-// Outcomes of QEMU's built-in migrations. Package gateway defines the outcomes of Bumpless moves.
+// Outcomes of QEMU's built-in migrations. Package migrator defines the outcomes of Bumpless moves.
 const (
 	moved        = "moved"
 	notConverged = "not-converged"

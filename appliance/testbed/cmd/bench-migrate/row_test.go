@@ -16,7 +16,7 @@ func TestRowHasTheContractsFields(t *testing.T) {
 	}
 	for _, name := range []string{"load", "link_bits_per_s", "rtt_ms", "method", "run", "outcome", "total_s",
 		"blackout_ms", "stop_ms", "budget_ms",
-		"link_bytes", "gateway_cpu_s", "corrupt_pages"} {
+		"link_bytes", "migrator_cpu_s", "corrupt_pages"} {
 		if _, ok := fields[name]; !ok {
 			t.Errorf("a row has no %s", name)
 		}

@@ -34,16 +34,16 @@ type scene struct {
 // summary holds the statistics of one migration method for one combination of workload, link and budget. The times and
 // byte counts cover only the successful migrations.
 type summary struct {
-	method     string
-	runs       []Row
-	moved      int
-	total      spread // s
-	blackout   spread // ms
-	stop       spread // ms
-	linkBytes  spread
-	gatewayCPU spread // in seconds; this field and the next two also cover failed migrations
-	tried      spread // s
-	corrupt    uint64
+	method      string
+	runs        []Row
+	moved       int
+	total       spread // s
+	blackout    spread // ms
+	stop        spread // ms
+	linkBytes   spread
+	migratorCPU spread // in seconds; this field and the next two also cover failed migrations
+	tried       spread // s
+	corrupt     uint64
 }
 
 // allMoved reports whether every run moved the guest.
@@ -115,7 +115,7 @@ func (s *summary) summarise() {
 	s.blackout = ofMoved(func(r Row) float64 { return r.BlackoutMs })
 	s.stop = ofMoved(func(r Row) float64 { return r.StopMs })
 	s.linkBytes = ofMoved(func(r Row) float64 { return float64(r.LinkBytes) })
-	s.gatewayCPU = all(func(r Row) float64 { return r.GatewayCPUS })
+	s.migratorCPU = all(func(r Row) float64 { return r.MigratorCPUS })
 	s.tried = all(func(r Row) float64 { return r.TotalS })
 	for _, r := range s.runs {
 		s.corrupt += r.CorruptPages

@@ -10,14 +10,14 @@ import (
 func print(to io.Writer, rows []Row) {
 	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-	line("\nload\tlink\tbudget, ms\tmethod\tmoved\ttotal, s\tblackout, ms\tstop, ms\tlink, MB\tgateways CPU, " +
+	line("\nload\tlink\tbudget, ms\tmethod\tmoved\ttotal, s\tblackout, ms\tstop, ms\tlink, MB\tmigrators CPU, " +
 		"s\tcorrupt")
 	for _, c := range compare(rows) {
 		for _, m := range c.methods {
 			line("%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%d",
 				c.load, linkName(c.linkBitsPerS, c.rttMs), c.budgetMs, m.method, m.success(),
 				m.total.text("%.2f", 1), m.blackout.text("%.0f", 1), m.stop.text("%.0f", 1),
-				m.linkBytes.text("%.1f", 1e-6), m.gatewayCPU.median, m.corrupt)
+				m.linkBytes.text("%.1f", 1e-6), m.migratorCPU.median, m.corrupt)
 		}
 	}
 	t := count(rows)

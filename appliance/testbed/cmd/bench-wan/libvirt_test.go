@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/cli"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"

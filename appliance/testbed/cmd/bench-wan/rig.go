@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"

@@ -12,21 +12,21 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/qemu"
 )
 
 // daemons simulates the connection between the two hosts' daemons. It carries a repeated COMMIT that bypasses the
-// gateways (see package gateway). Link faults affect this connection. Faults in the relays do not, because the relays
-// carry only the gateways' connections.
+// migrators (see package migrator). Link faults affect this connection. Faults in the relays do not, because the relays
+// carry only the migrators' connections.
 //
-//	source daemon ==TCP over LAN A, then B==> destination daemon: kills its gateway, resumes the instance
+//	source daemon ==TCP over LAN A, then B==> destination daemon: kills its migrator, resumes the instance
 type daemons struct {
 	listeners []net.Listener
 	addresses []string
 }
 
-// These timeouts match the daemon's timeouts (appliance/daemon/moves, commitretry.go).
+// These timeouts match the daemon's timeouts (appliance/daemon/guests/moves, commitretry.go).
 const (
 	commitTimeout = time.Second
 	secondLAN     = 200 * time.Millisecond
@@ -125,7 +125,7 @@ type commitResponse struct {
 // commit marker file shows that the source has given up the guest. It reports whether the guest runs at the
 // destination.
 func (s *switchover) sendCommitAgain() (runs bool) {
-	if _, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker)); err != nil {
+	if _, err := os.Lstat(filepath.Join(s.dir, migratorapi.CommittedMarker)); err != nil {
 		return false
 	}
 	began := time.Now()
@@ -159,11 +159,11 @@ func (s *switchover) settleCommit() string {
 	return itRuns
 }
 
-// watchDestination waits for the destination gateway to exit and then handles its result, as the daemon would.
+// watchDestination waits for the destination migrator to exit and then handles its result, as the daemon would.
 func (s *switchover) watchDestination() {
 	<-s.destination.Done
 	r := s.destination.Result
-	moved := r != nil && r.Outcome == gatewayapi.Moved
+	moved := r != nil && r.Outcome == migratorapi.Moved
 	s.arrival.End(context.Background(), moved, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
 		defer cancel()

@@ -32,8 +32,8 @@ func TestEvaluateReportsViolations(t *testing.T) {
 		{"a corrupt block", func(r *Row) { r.CorruptBlocks = 1 }, "1 blocks", ""},
 		{"moved, locked at the source", func(r *Row) { r.RunsAt = destination }, "runs on dst", ""},
 		{"a stranger has the lock", func(r *Row) { r.LockedAt = "others" }, `"others"`, ""},
-		{"the gateway took too long", func(r *Row) { r.StopMs = 301 }, "301 ms", ""},
-		{"the gateway died, and the guest was stopped too long", func(r *Row) {
+		{"the migrator took too long", func(r *Row) { r.StopMs = 301 }, "301 ms", ""},
+		{"the migrator died, and the guest was stopped too long", func(r *Row) {
 			r.Outcome, r.StopMs, r.QEMUStopMs = noResult, 0, 400
 		}, "400 ms", ""},
 		{"committed and not commitResponse", func(r *Row) {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // onBothLANs applies the fault harm to the destination's links to LAN A and LAN B, and arranges for heal to remove it
@@ -78,16 +78,16 @@ func (s *switchover) signalInstance(signal unix.Signal) error {
 	return unix.Kill(pid, signal)
 }
 
-func (s *switchover) killSourceGateway() error { return s.source.Cmd.Process.Kill() }
+func (s *switchover) killSourceMigrator() error { return s.source.Cmd.Process.Kill() }
 
-func (s *switchover) killDestinationGateway() error { return s.destination.Cmd.Process.Kill() }
+func (s *switchover) killDestinationMigrator() error { return s.destination.Cmd.Process.Kill() }
 
-func (s *switchover) freezeSourceGateway() error { return s.freeze(s.source) }
+func (s *switchover) freezeSourceMigrator() error { return s.freeze(s.source) }
 
-func (s *switchover) freezeDestinationGateway() error { return s.freeze(s.destination) }
+func (s *switchover) freezeDestinationMigrator() error { return s.freeze(s.destination) }
 
-// freeze stops a gateway process with SIGSTOP. This simulates a debugger or a machine that is out of memory.
-func (s *switchover) freeze(g *pair.Gateway) error {
+// freeze stops a migrator process with SIGSTOP. This simulates a debugger or a machine that is out of memory.
+func (s *switchover) freeze(g *pair.Migrator) error {
 	s.heal = append(s.heal, func() error {
 		select {
 		case <-g.Done:
@@ -99,17 +99,17 @@ func (s *switchover) freeze(g *pair.Gateway) error {
 	return g.Cmd.Process.Signal(unix.SIGSTOP)
 }
 
-// exhaustMemory makes allocations fail in the destination gateway, and in the destination QEMU until it has loaded the
+// exhaustMemory makes allocations fail in the destination migrator, and in the destination QEMU until it has loaded the
 // guest. It sets RLIMIT_DATA (setrlimit(2)). RLIMIT_AS would not work, because Go and glibc reserve address space
 // early.
 //
-// Other memory shortages are covered elsewhere. The faults destination-qemu-killed and destination-gateway-killed
+// Other memory shortages are covered elsewhere. The faults destination-qemu-killed and destination-migrator-killed
 // simulate the OOM killer, and appliance/vm refuses a move to a host with too little memory. Running out of memory once
 // the guest runs at the destination is a host failure, not a move failure: a QEMU that was limited at READY ran the
 // guest and then aborted.
 func (s *switchover) exhaustMemory() error {
 	err := limitMemory(s.destination.Cmd.Process.Pid, almostNothing)
-	if p := s.trial.phase; p == gatewayapi.AtReady || p == gatewayapi.Committed {
+	if p := s.trial.phase; p == migratorapi.AtReady || p == migratorapi.Committed {
 		return err
 	}
 	pid, perr := s.h.PID(s.to, s.incoming)

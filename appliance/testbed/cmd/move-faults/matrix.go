@@ -3,13 +3,13 @@ package main
 import (
 	"math/rand/v2"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // fault is a failure that can be injected into a move.
 type fault struct {
 	name   string
-	phases []gatewayapi.Phase // the phases in which to inject the fault
+	phases []migratorapi.Phase // the phases in which to inject the fault
 	// relayed is true if the migration's connections must go through the test's TCP proxies, which inject this fault.
 	relayed bool
 	inject  func(s *switchover) error
@@ -17,8 +17,8 @@ type fault struct {
 
 // The phases of a move, in sequence.
 var (
-	allPhases = []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.AskingStop, gatewayapi.Stopped,
-		gatewayapi.Draining, gatewayapi.Loading, gatewayapi.AtReady, gatewayapi.Committed, gatewayapi.Running}
+	allPhases = []migratorapi.Phase{migratorapi.Streaming, migratorapi.AskingStop, migratorapi.Stopped,
+		migratorapi.Draining, migratorapi.Loading, migratorapi.AtReady, migratorapi.Committed, migratorapi.Running}
 	beforeItRuns = allPhases[:len(allPhases)-1]
 )
 
@@ -32,14 +32,14 @@ var faults = []fault{
 	{"connection-delayed", allPhases, true, (*switchover).delayOneConnection},
 	{"destination-qemu-killed", beforeItRuns, false, (*switchover).killDestination},
 	{"destination-memory-exhausted", beforeItRuns, false, (*switchover).exhaustMemory},
-	{"source-gateway-killed", allPhases, false, (*switchover).killSourceGateway},
-	{"source-gateway-frozen", allPhases, false, (*switchover).freezeSourceGateway},
-	{"destination-gateway-killed", allPhases, false, (*switchover).killDestinationGateway},
-	{"destination-gateway-frozen", allPhases, false, (*switchover).freezeDestinationGateway},
-	{"cont-refused", []gatewayapi.Phase{gatewayapi.Committed}, false, (*switchover).takeDisk},
-	{"ready-lost", []gatewayapi.Phase{gatewayapi.AtReady}, true, (*switchover).dropBackward},
-	{"commit-lost", []gatewayapi.Phase{gatewayapi.Committed}, true, (*switchover).dropForward},
-	{"running-lost", []gatewayapi.Phase{gatewayapi.Running}, true, (*switchover).dropBackward},
+	{"source-migrator-killed", allPhases, false, (*switchover).killSourceMigrator},
+	{"source-migrator-frozen", allPhases, false, (*switchover).freezeSourceMigrator},
+	{"destination-migrator-killed", allPhases, false, (*switchover).killDestinationMigrator},
+	{"destination-migrator-frozen", allPhases, false, (*switchover).freezeDestinationMigrator},
+	{"cont-refused", []migratorapi.Phase{migratorapi.Committed}, false, (*switchover).takeDisk},
+	{"ready-lost", []migratorapi.Phase{migratorapi.AtReady}, true, (*switchover).dropBackward},
+	{"commit-lost", []migratorapi.Phase{migratorapi.Committed}, true, (*switchover).dropForward},
+	{"running-lost", []migratorapi.Phase{migratorapi.Running}, true, (*switchover).dropBackward},
 }
 
 // linkFaultPrefix starts the names of the faults that affect the network between the hosts, including the daemons'
@@ -50,7 +50,7 @@ const linkFaultPrefix = "link-"
 // undisturbed move.
 type trial struct {
 	fault *fault
-	phase gatewayapi.Phase
+	phase migratorapi.Phase
 }
 
 func (t trial) name() string {
@@ -71,7 +71,7 @@ func deck(seed uint64, quick bool) (all []trial) {
 		f := &faults[i]
 		phases := f.phases
 		if quick {
-			phases = []gatewayapi.Phase{phases[random.IntN(len(phases))]}
+			phases = []migratorapi.Phase{phases[random.IntN(len(phases))]}
 		}
 		for _, p := range phases {
 			all = append(all, trial{f, p})
@@ -132,25 +132,25 @@ func (p plan) next(rows []Row) (trial, bool) {
 	return best, true
 }
 
-// pausedSide returns which gateway must pause in the trial's phase so that the fault hits it there: "source",
+// pausedSide returns which migrator must pause in the trial's phase so that the fault hits it there: "source",
 // "destination", or "" if no pause is needed.
 func (t trial) pausedSide() string {
 	if t.fault == nil {
 		return ""
 	}
 	switch t.phase {
-	case gatewayapi.Streaming, gatewayapi.AskingStop:
+	case migratorapi.Streaming, migratorapi.AskingStop:
 		return "" // no pause needed: Streaming is long, and in AskingStop the source waits for its daemon
-	case gatewayapi.Loading, gatewayapi.Running:
+	case migratorapi.Loading, migratorapi.Running:
 		return destination
-	case gatewayapi.AtReady:
+	case migratorapi.AtReady:
 		if t.fault.name == "ready-lost" {
 			return destination // before it sends READY
 		}
-	case gatewayapi.Committed:
+	case migratorapi.Committed:
 		switch t.fault.name {
-		case "destination-qemu-killed", "destination-memory-exhausted", "destination-gateway-killed",
-			"destination-gateway-frozen", "cont-refused":
+		case "destination-qemu-killed", "destination-memory-exhausted", "destination-migrator-killed",
+			"destination-migrator-frozen", "cont-refused":
 			return destination // pause after the destination has received COMMIT, before it resumes the guest
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// relay is a TCP proxy on the source host for the gateways' connections over one LAN. It can drop all data in one
+// relay is a TCP proxy on the source host for the migrators' connections over one LAN. It can drop all data in one
 // direction, delay data, or reset the connections. None of this requires decrypting TLS.
 //
-//	source's gateway --loopback--> relay --LAN--> destination's gateway
+//	source's migrator --loopback--> relay --LAN--> destination's migrator
 type relay struct {
 	listener net.Listener
 	dial     func() (net.Conn, error)

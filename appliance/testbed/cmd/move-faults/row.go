@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Row is the result of one move, and an element of out/move-faults/faults.json.
@@ -16,7 +16,7 @@ type Row struct {
 	// ended earlier (refused or rolled back) counts as having no fault.
 	Injected bool   `json:"struck"`
 	From     string `json:"from"`
-	// Outcome is the result that the source gateway reported, or "no-word" if it died without one.
+	// Outcome is the result that the source migrator reported, or "no-word" if it died without one.
 	Outcome   string `json:"outcome"`
 	Reason    string `json:"reason,omitempty"`
 	Committed bool   `json:"committed"` // the source recorded that it had given up the guest
@@ -45,13 +45,13 @@ type Row struct {
 	// "others" if any other process holds a lock.
 	LockedAt string `json:"locked_at"`
 	// Exception explains why this move was allowed to exceed the downtime budget.
-	Exception  string                `json:"exception,omitempty"`
-	Violations []string              `json:"violations,omitempty"`
-	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
-	Load       string                `json:"load,omitempty"` // /proc/loadavg
+	Exception  string                 `json:"exception,omitempty"`
+	Violations []string               `json:"violations,omitempty"`
+	Parts      *migratorapi.StopParts `json:"parts,omitempty"`
+	Load       string                 `json:"load,omitempty"` // /proc/loadavg
 }
 
-// noResult is the outcome of a move whose source gateway died.
+// noResult is the outcome of a move whose source migrator died.
 const noResult = "no-word"
 
 // line returns a one-line summary of the switchover.

@@ -11,7 +11,7 @@ import (
 
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/vm"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/supervise"
 )
 
@@ -24,17 +24,17 @@ type switchover struct {
 	incoming uint64 // identifies the guest's new instance on the destination
 	dir      string // run directory of the move
 	began    time.Time
-	killed   atomic.Int64 // Unix time in µs at which the stop timer killed the source gateway, or 0
+	killed   atomic.Int64 // Unix time in µs at which the stop timer killed the source migrator, or 0
 	resumed  time.Time    // when the harness resumed the guest itself, as a daemon would
 
 	relays  []*relay
-	events  chan gatewayEvent
+	events  chan migratorEvent
 	watches map[string]*watcher // by host
 
-	source, destination *pair.Gateway
+	source, destination *pair.Migrator
 	daemons             daemons
 	arrival             *supervise.Completion
-	// closed once the destination gateway has exited and its result is handled
+	// closed once the destination migrator has exited and its result is handled
 	arrived    chan struct{}
 	again      *supervise.CommitRetry         // resends the COMMIT message over the daemons' connection
 	answer     atomic.Pointer[commitResponse] // response to the repeated COMMIT, or nil
@@ -43,17 +43,17 @@ type switchover struct {
 	loaded     func()                         // called when the destination has loaded the guest; may be nil
 }
 
-// gatewayEvent is an event from the source or destination gateway.
-type gatewayEvent struct {
+// migratorEvent is an event from the source or destination migrator.
+type migratorEvent struct {
 	side string
-	gatewayapi.Event
+	migratorapi.Event
 }
 
 // Timeouts and durations of a switchover.
 const (
 	moveTimeout        = time.Minute
-	exitTimeout        = 2 * time.Second // for the destination gateway to exit after a successful move
-	abortGrace         = time.Second     // time for a gateway to exit before it is killed, as in the daemon
+	exitTimeout        = 2 * time.Second // for the destination migrator to exit after a successful move
+	abortGrace         = time.Second     // time for a migrator to exit before it is killed, as in the daemon
 	transientFaultTime = time.Second     // how long a fault lasts in a phase without a deadline
 	resumeTimeout      = 2 * time.Second // for resuming a paused guest
 )
@@ -67,7 +67,7 @@ func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (
 		from:    h.At,
 		to:      other(h.At),
 		dir:     filepath.Join(h.Dir, fmt.Sprint("move", n)),
-		events:  make(chan gatewayEvent, 10_000),
+		events:  make(chan migratorEvent, 10_000),
 		watches: map[string]*watcher{},
 		arrival: supervise.NewCompletion(),
 		arrived: make(chan struct{}),
@@ -106,7 +106,7 @@ func (s *switchover) run(ctx context.Context) error {
 	return s.settle(ctx)
 }
 
-// begin starts the destination instance and both gateways, in the same sequence as the daemons.
+// begin starts the destination instance and both migrators, in the same sequence as the daemons.
 func (s *switchover) begin(ctx context.Context) (err error) {
 	h := s.h
 	if err := os.Mkdir(s.dir, 0o700); err != nil {
@@ -124,9 +124,9 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 		}
 	}
 	sc, dc := s.configs()
-	if s.destination, err = h.StartGateway(s.to, destination, s.dir, dc, func(e gatewayapi.Event) {
+	if s.destination, err = h.StartMigrator(s.to, destination, s.dir, dc, func(e migratorapi.Event) {
 		s.arrival.Observe(e)
-		s.events <- gatewayEvent{destination, e}
+		s.events <- migratorEvent{destination, e}
 	}); err != nil {
 		return err
 	}
@@ -144,9 +144,9 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 		s.source.Kill()
 	}, func() { <-started; go s.onCommitTimeout() })
 	s.began = time.Now()
-	err = s.source.Begin(sc, func(e gatewayapi.Event) {
+	err = s.source.Begin(sc, func(e migratorapi.Event) {
 		guard.Observe(e)
-		s.events <- gatewayEvent{source, e}
+		s.events <- migratorEvent{source, e}
 	})
 	if err != nil {
 		return err
@@ -156,14 +156,14 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationConfig) {
+func (s *switchover) configs() (migratorapi.SourceConfig, migratorapi.DestinationConfig) {
 	h, id := s.h, fmt.Sprintf("%s-%d", pair.Guest, s.incoming)
 	ram := uint64(guestMiB+64) << 20 // with video, firmware and ROMs
 	var listen []string
 	for _, lan := range lans {
 		listen = append(listen, h.Address(s.to, lan)+":0")
 	}
-	sc := gatewayapi.SourceConfig{
+	sc := migratorapi.SourceConfig{
 		Move:            id,
 		Guest:           pair.Guest,
 		QMP:             h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch),
@@ -180,7 +180,7 @@ func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationC
 		AskToStop:       true,
 		CommitAgain:     true,
 	}
-	dc := gatewayapi.DestinationConfig{
+	dc := migratorapi.DestinationConfig{
 		Move:     id,
 		Guest:    pair.Guest,
 		QMP:      h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
@@ -229,12 +229,12 @@ func (s *switchover) follow(ctx context.Context) error {
 		case <-s.source.Done:
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("the source gateway did not exit: %w", ctx.Err())
+			return fmt.Errorf("the source migrator did not exit: %w", ctx.Err())
 		}
 	}
 }
 
-func (s *switchover) handleEvent(e gatewayEvent) error {
+func (s *switchover) handleEvent(e migratorEvent) error {
 	received := time.Now()
 	if s.shouldInject(e) {
 		if err := s.trial.fault.inject(s); err != nil {
@@ -245,20 +245,20 @@ func (s *switchover) handleEvent(e gatewayEvent) error {
 			time.AfterFunc(transientFaultTime, s.undo) // cleanUp repeats this
 		}
 	}
-	if s.loaded != nil && e.side == destination && e.Phase == gatewayapi.AtReady {
+	if s.loaded != nil && e.side == destination && e.Phase == migratorapi.AtReady {
 		s.loaded()
 	}
-	if e.side == source && e.Phase == gatewayapi.AskingStop {
+	if e.side == source && e.Phase == migratorapi.AskingStop {
 		s.source.Send("go")
 	}
 	if s.row.Injected && s.waitsIn(e) {
 		s.row.HeldMs = milliseconds(time.Since(received))
-		s.gateway(e.side).Send("on")
+		s.migrator(e.side).Send("on")
 	}
 	return nil
 }
 
-func (s *switchover) gateway(side string) *pair.Gateway {
+func (s *switchover) migrator(side string) *pair.Migrator {
 	if side == source {
 		return s.source
 	}
@@ -266,30 +266,30 @@ func (s *switchover) gateway(side string) *pair.Gateway {
 }
 
 // shouldInject reports whether e marks the moment at which to inject the trial's fault.
-func (s *switchover) shouldInject(e gatewayEvent) bool {
+func (s *switchover) shouldInject(e migratorEvent) bool {
 	switch {
 	case s.trial.fault == nil || s.row.Injected || e.Phase != s.trial.phase || e.Result != nil:
 		return false
-	case s.trial.phase == gatewayapi.Streaming:
+	case s.trial.phase == migratorapi.Streaming:
 		return e.side == source && e.Pass != nil
-	case s.trial.phase == gatewayapi.AskingStop:
+	case s.trial.phase == migratorapi.AskingStop:
 		return e.side == source
 	}
 	return s.waitsIn(e)
 }
 
-func (s *switchover) waitsIn(e gatewayEvent) bool {
+func (s *switchover) waitsIn(e migratorEvent) bool {
 	return s.trial.pausedSide() == e.side && e.Phase == s.trial.phase
 }
 
 // isTransient reports whether the test must remove the fault after a while. That is so if the fault is injected in a
 // phase of the move that has no deadline.
 func (s *switchover) isTransient() bool {
-	return s.trial.phase == gatewayapi.Streaming || s.trial.phase == gatewayapi.AskingStop
+	return s.trial.phase == migratorapi.Streaming || s.trial.phase == migratorapi.AskingStop
 }
 
 // settle decides where the guest runs after the source's migration process has exited, as the daemons would
-// (appliance/daemon/moves, commitretry.go; ha/agent, moves.go). If the source has not handed the guest over, the guest
+// (appliance/daemon/guests/moves, commitretry.go; ha/agent, moves.go). If the source has not handed the guest over, the guest
 // resumes there. Otherwise settle resends the COMMIT message that lets the destination run the guest. If the
 // destination's instance still does not run, settle kills it and then resumes the guest on the source.
 func (s *switchover) settle(ctx context.Context) error {
@@ -297,7 +297,7 @@ func (s *switchover) settle(ctx context.Context) error {
 	times := map[string][2]time.Time{}
 	times[s.from] = s.stopWatching(s.from)
 	ended := time.Now()
-	if !s.row.Committed && s.row.Outcome != string(gatewayapi.Refused) {
+	if !s.row.Committed && s.row.Outcome != string(migratorapi.Refused) {
 		if err := s.resumeSource(ctx); err != nil {
 			return err
 		}
@@ -332,7 +332,7 @@ func (s *switchover) settle(ctx context.Context) error {
 // commitLate handles a move in which the source handed the guest over but got no confirmation. It resends the COMMIT
 // message. Unless the destination's daemon answers that the guest is running, the move is in doubt.
 func (s *switchover) commitLate() {
-	if !s.row.Committed || s.row.Outcome == string(gatewayapi.Moved) {
+	if !s.row.Committed || s.row.Outcome == string(migratorapi.Moved) {
 		return
 	}
 	runs := s.again.Soon()
@@ -357,7 +357,7 @@ func (s *switchover) decide(ctx context.Context, atDestination bool, times map[s
 	case atDestination:
 		s.row.RunsAt = destination
 		return errors.Join(s.h.Kill(ctx, s.from, s.h.Epoch), s.h.Arrived(s.to, s.incoming))
-	case s.row.Outcome == string(gatewayapi.Moved):
+	case s.row.Outcome == string(migratorapi.Moved):
 		return errors.New("the move succeeded, but the destination instance is not running")
 	}
 	s.row.RunsAt = source
@@ -370,21 +370,21 @@ func (s *switchover) decide(ctx context.Context, atDestination bool, times map[s
 }
 
 func (s *switchover) noteResult() {
-	s.row.Outcome, s.row.Reason = noResult, "the source's gateway died"
-	_, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker))
+	s.row.Outcome, s.row.Reason = noResult, "the source's migrator died"
+	_, err := os.Lstat(filepath.Join(s.dir, migratorapi.CommittedMarker))
 	s.row.Committed = err == nil
 	r := s.source.Result
 	if r == nil {
 		return
 	}
 	s.row.Outcome, s.row.Reason = string(r.Outcome), r.Reason
-	if r.Outcome != gatewayapi.InDoubt {
+	if r.Outcome != migratorapi.InDoubt {
 		s.row.StopMs = r.StopMs
 	}
 	if r.StopMs > 0 {
 		s.row.Parts = &r.Parts
 	}
-	if r.Outcome == gatewayapi.Moved && (!r.DigestEqual || !s.row.Committed) {
+	if r.Outcome == migratorapi.Moved && (!r.DigestEqual || !s.row.Committed) {
 		s.row.Violations = append(s.row.Violations, "moved without equal digests, or without a marker")
 	}
 }
@@ -407,10 +407,10 @@ func (s *switchover) resumeSource(ctx context.Context) error {
 	return err
 }
 
-// endDestination stops the destination gateway as the daemon would. It asks the gateway to exit and kills it a second
+// endDestination stops the destination migrator as the daemon would. It asks the migrator to exit and kills it a second
 // later.
 func (s *switchover) endDestination() {
-	if s.row.Outcome == string(gatewayapi.Moved) {
+	if s.row.Outcome == string(migratorapi.Moved) {
 		wait(s.destination.Done, exitTimeout)
 	}
 	s.destination.LetGo()
@@ -476,7 +476,7 @@ func (s *switchover) cleanUp() error {
 	if s.unlockDisk != nil {
 		s.unlockDisk()
 	}
-	for _, g := range []*pair.Gateway{s.source, s.destination} {
+	for _, g := range []*pair.Migrator{s.source, s.destination} {
 		if g != nil {
 			g.End()
 		}

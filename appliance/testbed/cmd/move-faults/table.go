@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // tally holds the totals of the switchovers with one kind of fault.
@@ -90,8 +90,8 @@ func print(out io.Writer, rows []Row) (broken int) {
 // outcomeList formats the count of each outcome, in a fixed sequence.
 func (t *tally) outcomeList() string {
 	var parts []string
-	for _, o := range []string{string(gatewayapi.Moved), string(gatewayapi.RolledBack), string(gatewayapi.Refused),
-		string(gatewayapi.Failed), string(gatewayapi.InDoubt), noResult} {
+	for _, o := range []string{string(migratorapi.Moved), string(migratorapi.RolledBack), string(migratorapi.Refused),
+		string(migratorapi.Failed), string(migratorapi.InDoubt), noResult} {
 		if n := t.outcomes[o]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, o))
 		}

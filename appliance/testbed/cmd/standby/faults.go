@@ -37,14 +37,14 @@ type fault struct {
 
 var faults = []fault{
 	{name: "kill-source-process", inject: func(s *site, from string) error {
-		return s.signal(syscall.SIGKILL, isGateway(source), from)
+		return s.signal(syscall.SIGKILL, isMigrator(source), from)
 	}},
 	{name: "kill-destination-process", inject: func(s *site, from string) error {
-		return s.signal(syscall.SIGKILL, isGateway(destination), other(from))
+		return s.signal(syscall.SIGKILL, isMigrator(destination), other(from))
 	}},
 	{name: "freeze-destination-process", inject: func(s *site, from string) error {
-		defer s.signal(syscall.SIGCONT, isGateway(destination), other(from)) // its daemon may have killed it
-		return errors.Join(s.signal(syscall.SIGSTOP, isGateway(destination), other(from)), sleep(s.ctx, outage))
+		defer s.signal(syscall.SIGCONT, isMigrator(destination), other(from)) // its daemon may have killed it
+		return errors.Join(s.signal(syscall.SIGSTOP, isMigrator(destination), other(from)), sleep(s.ctx, outage))
 	}},
 	{name: "kill-standby-qemu", beforeStop: true, inject: func(s *site, from string) error {
 		return s.signal(syscall.SIGKILL, isQEMU, other(from))
@@ -230,7 +230,7 @@ func (s *site) awaitFirstCopy() error {
 	from, before := s.at(), int64(0)
 	return s.await("the first copy of a standby", func() error {
 		sent, err := s.Bed.LinkBytes(from)
-		if before == 0 || len(s.processes(isGateway(destination), other(from))) == 0 {
+		if before == 0 || len(s.processes(isMigrator(destination), other(from))) == 0 {
 			before = sent
 		}
 		if err == nil && sent-before < 1<<20 {

@@ -22,10 +22,10 @@ func (p process) file(name string) string { return fmt.Sprintf("/proc/%d/%s", p.
 
 func isQEMU(p process) bool { return strings.Contains(p.args[0], "qemu-system") }
 
-// isGateway returns a function that accepts migration processes with one of the roles.
-func isGateway(roles ...string) func(process) bool {
+// isMigrator returns a function that accepts migration processes with one of the roles.
+func isMigrator(roles ...string) func(process) bool {
 	return func(p process) bool {
-		return len(p.args) > 2 && p.args[1] == "gateway" && slices.Contains(roles, p.args[2])
+		return len(p.args) > 2 && p.args[1] == "migrator" && slices.Contains(roles, p.args[2])
 	}
 }
 

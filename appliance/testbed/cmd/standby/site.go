@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 const (
@@ -199,7 +199,7 @@ func (s *site) move() (string, error) {
 }
 
 // outcome waits for the end of a move. The Result is empty if the source's migration process has reported none.
-func (s *site) outcome(id string) (end api.Progress, r gatewayapi.Result, err error) {
+func (s *site) outcome(id string) (end api.Progress, r migratorapi.Result, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	err = api.WatchOperation.Call(ctx, s.Client(testbed.WitnessHost), api.OperationRequest{ID: id},

@@ -19,7 +19,7 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Size has the moves of a guest of one size. A move that has not been measured is null.
@@ -47,7 +47,7 @@ type Move struct {
 	// CPUS is the CPU time of each kind of process during a move without a standby, in seconds.
 	CPUS map[string]float64 `json:"cpu_s,omitempty"`
 	// Parts divides the stop of a move by Bumpless.
-	Parts gatewayapi.StopParts `json:"parts,omitzero"`
+	Parts migratorapi.StopParts `json:"parts,omitzero"`
 }
 
 func (m *Move) String() string {
@@ -103,7 +103,7 @@ func (s *site) moveCold() (*Move, error) {
 	before := cpuS(s.processes(isQEMU, from))
 	// A reading scans all processes, so frequent readings would take CPU time from the move.
 	stop := every(time.Second, func() {
-		sources, destinations := s.processes(isGateway(source), from), s.processes(isGateway(destination), other(from))
+		sources, destinations := s.processes(isMigrator(source), from), s.processes(isMigrator(destination), other(from))
 		m.SourceMiB, m.DestinationMiB = max(m.SourceMiB, ownMiB(sources)), max(m.DestinationMiB, ownMiB(destinations))
 		for name, used := range map[string]float64{
 			"source's process": cpuS(sources), "source's QEMU": cpuS(s.processes(isQEMU, from)) - before,
@@ -142,8 +142,8 @@ func (s *site) evacuate() (*Move, error) {
 	if err := sleep(s.ctx, 5*time.Second); err != nil { // a standby is usually older when it is needed
 		return nil, err
 	}
-	m.SourceMiB = ownMiB(s.processes(isGateway(source), from))
-	m.DestinationMiB = ownMiB(s.processes(isGateway(destination), other(from)))
+	m.SourceMiB = ownMiB(s.processes(isMigrator(source), from))
+	m.DestinationMiB = ownMiB(s.processes(isMigrator(destination), other(from)))
 	read, err := s.WarnOfDiskUntilRead(from, testbed.DiskReadOnly, patience)
 	if err != nil {
 		return nil, err

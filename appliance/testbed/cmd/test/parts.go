@@ -209,7 +209,7 @@ var parts = []part{
 	{
 		name:  restPart,
 		tier:  long,
-		about: "all tests of no other part: systemd, the fault harness, killed Xen gateways",
+		about: "all tests of no other part: systemd, the fault harness, killed Xen migrators",
 		needs: "guest",
 		env:   []string{speedChecks},
 	},

@@ -20,7 +20,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/qemu"
 	"bumpless/migrate/replay"
 	"bumpless/migrate/trace"
@@ -46,7 +46,7 @@ func main() {
 
 // record records which memory pages the guest writes, and saves the recording in cfg.Path.
 func record(ctx context.Context, cfg trace.Config) error {
-	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {})
+	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(migratorapi.Event) {})
 	if err == nil && r.Outcome != trace.Recorded {
 		err = errors.New(r.Reason)
 	}

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )
 
 // awaitRecord returns the first signed record of that kind on a host.
-func (c *fakeCluster) awaitRecord(host string, kind audit.Kind) (record audit.Record) {
+func (c *fakeCluster) awaitRecord(host string, kind evidence.Kind) (record evidence.Record) {
 	c.t.Helper()
 	e2e.WaitFor(c.t, fmt.Sprintf("a %s record on %s", kind, host), func() bool {
 		list, _ := api.ListRecords.Call(within(c.t), c.Client(host), api.RecordsRequest{})
@@ -85,8 +85,8 @@ func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 	time.Sleep(2 * time.Second) // for enough frames to know the guest's usual interval
 	must(t, c.Bed.PowerCut(hostB))
 	c.awaitFrame(hostA, 2)
-	r := c.awaitRecord(hostA, audit.Failover)
-	if !slices.ContainsFunc(r.Measured, func(m audit.Measurement) bool {
+	r := c.awaitRecord(hostA, evidence.Failover)
+	if !slices.ContainsFunc(r.Measured, func(m evidence.Measurement) bool {
 		return m.Host == hostA && m.Guest == "prot2" && m.MinBlackoutMs != nil && *m.MinBlackoutMs > 1000
 	}) {
 		t.Errorf("the record of the failover has the measurements %+v; want a blackout of prot2 of more than 1000 ms",
@@ -106,7 +106,7 @@ func TestE2EAddedGuestsFailoverIsRecordedAsRestored(t *testing.T) {
 
 	must(t, c.Bed.PowerCut(hostB))
 	c.awaitFrame(hostA, 2)
-	if r := c.awaitRecord(hostA, audit.Failover); r.Outcome != "restored" {
+	if r := c.awaitRecord(hostA, evidence.Failover); r.Outcome != "restored" {
 		t.Errorf("the record of the failover has the outcome %q (%s); want restored", r.Outcome, r.OutcomeReason)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/evidence/trail"
 	. "bumpless/appliance/testbed"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )
@@ -49,8 +49,8 @@ func TestE2ELongCommissioningKeepsTheBayProtected(t *testing.T) {
 	}
 
 	var results []string
-	for _, check := range c.awaitRecord(hostB, audit.Acceptance).Acceptance.Of(audit.TopicDrill) {
-		if check.Result != audit.CheckSkipped {
+	for _, check := range c.awaitRecord(hostB, evidence.Acceptance).Acceptance.Of(evidence.TopicDrill) {
+		if check.Result != evidence.CheckSkipped {
 			results = append(results, fmt.Sprint(check.Subject, " ", check.Result))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/doctor"
+	"bumpless/appliance/support/doctor"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )

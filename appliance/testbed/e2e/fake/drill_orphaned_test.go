@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )
@@ -62,7 +62,7 @@ func TestE2ELongDrillSurvivesLossOfItsRunner(t *testing.T) {
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
 		list, err := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})
 		must(t, err)
-		i := slices.IndexFunc(list, func(e audit.Envelope) bool {
+		i := slices.IndexFunc(list, func(e evidence.Envelope) bool {
 			r, err := e.Record()
 			return err == nil && r.Drill == "power "+hostA
 		})

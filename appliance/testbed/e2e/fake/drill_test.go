@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/ha/plan"
@@ -55,13 +55,13 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 	})
 	c.awaitFrame(hostA, 1)
 	e2e.AwaitStream(t, c.Cluster, hostB, guest1, "on-time")
-	drill := func() (output string, r audit.Record, err error) {
+	drill := func() (output string, r evidence.Record, err error) {
 		out, err := c.Bed.Host(hostB).Exec(t.Context(), c.Options().Binary, "--site", c.SiteFile(), "drill", "failover",
 			guest1, "--force")
 		list, listErr := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})
 		must(t, listErr)
 		for _, e := range list {
-			if one, _ := e.Record(); one.Kind == audit.Drill {
+			if one, _ := e.Record(); one.Kind == evidence.Drill {
 				r = one
 			}
 		}
@@ -69,7 +69,7 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 	}
 	from := time.Now()
 	out, r, err := drill()
-	if err != nil || r.Verdict != audit.Passed {
+	if err != nil || r.Verdict != evidence.Passed {
 		t.Fatalf("the drill ends with %v and the verdict %q; want it passed:\n%s", err, r.Conclusion(), out)
 	}
 	gap, began := c.Observer.Between(FakeRef(1), from, time.Now()).LargestGap()
@@ -85,7 +85,7 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 	definition = strings.Replace(definition, "boot_delay_ms=5000", "boot_delay_ms=3600000", 1)
 	c.expect("changed", hostA, "guest", "edit", guest1, c.file("prot1.yaml", definition))
 	out, r, err = drill()
-	if err == nil || r.Verdict != audit.Failed || r.Limits[0].Measured != nil {
+	if err == nil || r.Verdict != evidence.Failed || r.Limits[0].Measured != nil {
 		t.Errorf("the drill ends with %v, the verdict %q and %s; want it failed and not measured:\n%s", err, r.Verdict,
 			r.Limits[0], out)
 	}

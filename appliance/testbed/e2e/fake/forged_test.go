@@ -8,7 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/daemon/cluster/siteconfig"
 	"bumpless/appliance/testbed"
 	"bumpless/ha/replicated"
 )

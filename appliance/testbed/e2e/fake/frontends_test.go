@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/station"
 )

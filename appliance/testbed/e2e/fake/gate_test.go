@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/evidence"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed"
 	"bumpless/ha/replicated"
 )
@@ -108,7 +108,7 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 	if !slices.ContainsFunc(events, func(e api.Event) bool { return e.Kind == replicated.EventGateForced }) {
 		t.Errorf("no event records the use of --force: %+v", events)
 	}
-	o := c.awaitRecord(hostA, audit.Forced).Override
+	o := c.awaitRecord(hostA, evidence.Forced).Override
 	if o == nil || o.By.Name != "root@host-b" || !strings.Contains(o.Text, "prot2") {
 		t.Errorf("the record has the override %+v; want the user and the partner", o)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/station"

@@ -10,9 +10,9 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/enrolment"
-	"bumpless/appliance/pki"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
+	"bumpless/appliance/identity/enrolment"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/ha/plan"
@@ -57,7 +57,7 @@ func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	if e := events[slices.IndexFunc(events, adopted)]; e.Guest != "prot1" || e.Cause != plan.CauseHostReboot {
 		t.Errorf("the event is %+v; want prot1 with the cause %s", e, plan.CauseHostReboot)
 	}
-	if r := c.awaitRecord(hostA, audit.Start); r.Cause != string(plan.CauseHostReboot) || r.Verdict != "" {
+	if r := c.awaitRecord(hostA, evidence.Start); r.Cause != string(plan.CauseHostReboot) || r.Verdict != "" {
 		t.Errorf("the record is %+v; want the cause %s and no verdict", r, plan.CauseHostReboot)
 	}
 	c.undisturbed(1, from)

@@ -9,7 +9,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/diskimage"
+	"bumpless/appliance/storage/diskimage"
 	. "bumpless/appliance/testbed"
 )
 

@@ -16,7 +16,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed"
 )
 

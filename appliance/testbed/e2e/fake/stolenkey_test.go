@@ -17,8 +17,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/diskimage"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
+	"bumpless/appliance/storage/diskimage"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/ha/replicated"

@@ -8,7 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed"
 	"bumpless/migrate/link"
 )

@@ -16,8 +16,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
-	"bumpless/appliance/daemon/frontends"
+	"bumpless/appliance/daemon/monitor/alarm"
+	"bumpless/appliance/daemon/monitor/frontends"
 	"bumpless/appliance/frontend/contact"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/host/clock"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	. "bumpless/appliance/testbed/emulator"
 )
 

@@ -30,7 +30,7 @@ access: {idle_timeout_s: 0}
 timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, election_ms: 4000}
 qemu: {accel: tcg}
 management:
-  gateway: ` + router + `
+  router: ` + router + `
   ntp: [` + controlCentre + `]
   metrics: {enabled: true}
   iec61850: {enabled: true, plain: true}
@@ -155,14 +155,14 @@ func checkManagement(t *testing.T, a *Machine, syslog *station.SyslogServer) {
 			return err
 		},
 		"SNMP": func() error { _, err := snmp.Alarms(t.Context(), address); return err },
-		"syslog through the gateway": func() error {
+		"syslog through the router": func() error {
 			messages, err := syslog.Messages()
 			if len(messages) == 0 {
 				err = errors.Join(err, errors.New("no message has arrived"))
 			}
 			return err
 		},
-		"NTP through the gateway": func() error { return console("log 300", "System clock was stepped") },
+		"NTP through the router": func() error { return console("log 300", "System clock was stepped") },
 	}
 	for end := time.Now().Add(5 * time.Minute); len(checks) > 0; time.Sleep(5 * time.Second) {
 		for name, check := range checks {

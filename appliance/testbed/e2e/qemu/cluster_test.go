@@ -17,7 +17,7 @@ import (
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // testBudget is the guests' downtime budget. If the tests check exact time limits (SpeedChecks), it is four times the
@@ -159,8 +159,8 @@ func (c *testCluster) move(to string) api.Progress {
 	})
 }
 
-// moved requests a move that must succeed, and returns the gateway's measurements.
-func (c *testCluster) moved(to string) (r gatewayapi.Result) {
+// moved requests a move that must succeed, and returns the migrator's measurements.
+func (c *testCluster) moved(to string) (r migratorapi.Result) {
 	c.t.Helper()
 	last := c.move(to)
 	if last.Outcome != "moved" {

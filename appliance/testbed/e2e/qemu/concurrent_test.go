@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // Two unrelated guests leave one host at once over slow LANs. Both copy at a fair rate, and each moves at the first
@@ -38,7 +38,7 @@ func TestE2ETwoGuestsLeaveAtOnce(t *testing.T) {
 		must(t, err)
 		moving.Go(func() {
 			var last api.Progress
-			var result gatewayapi.Result
+			var result migratorapi.Result
 			shared := false
 			err := api.WatchOperation.Call(t.Context(), c.Client(hostA), api.OperationRequest{ID: a.Operation},
 				func(p api.Progress) {
@@ -50,7 +50,7 @@ func TestE2ETwoGuestsLeaveAtOnce(t *testing.T) {
 					}
 				})
 			t.Logf("guest %s: %+v", name, result)
-			if err != nil || last.Outcome != string(gatewayapi.Moved) {
+			if err != nil || last.Outcome != string(migratorapi.Moved) {
 				t.Errorf("guest %s: %s: %s, %v; want moved", name, last.Outcome, last.Reason, err)
 			}
 			if !shared {

@@ -55,7 +55,7 @@ func TestE2EOnlyVCPUsRunOnTheGuestsCPUs(t *testing.T) {
 			}
 		}
 		if vcpus != 1 || others < 10 {
-			t.Errorf("%s: %d vCPUs and %d other threads; want 1, and the daemon's, a gateway's and QEMU's:\n%s",
+			t.Errorf("%s: %d vCPUs and %d other threads; want 1, and the daemon's, a migrator's and QEMU's:\n%s",
 				host, vcpus, others, list)
 		}
 	}

@@ -8,20 +8,20 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 )
 
 func (c *testCluster) caFile() string { return filepath.Join(c.Options().Dir, "pki", "ca.crt") }
 
 // evidence verifies a host's signed records against the CA certificate, as an auditor would.
-func (c *testCluster) evidence(host string) audit.Report {
+func (c *testCluster) evidence(host string) evidence.Report {
 	c.t.Helper()
 	list, err := api.ListRecords.Call(within(c.t), c.Client(host), api.RecordsRequest{})
 	must(c.t, err)
-	authority, err := audit.Authority(c.caFile())
+	authority, err := evidence.Authority(c.caFile())
 	must(c.t, err)
-	r, err := audit.Verify(list, authority, nil)
+	r, err := evidence.Verify(list, authority, nil)
 	must(c.t, err)
 	return r
 }
@@ -45,7 +45,7 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 	}
 	c.since(from) // checks that only one instance ran
 	// Each move in the drill also gets its own signed record, which the leader writes a little later.
-	var report audit.Report
+	var report evidence.Report
 	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 &&
 		time.Now().Before(end); time.Sleep(time.Second) {
 		report = c.evidence(WitnessHost)
@@ -56,7 +56,7 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 	}
 	for _, r := range report.Records {
 		t.Logf("%s  %s; signed by %v", r.ID, r.Summary(), r.SignedBy)
-		if r.Verdict != audit.Passed || r.Limits[0].By != WitnessHost {
+		if r.Verdict != evidence.Passed || r.Limits[0].By != WitnessHost {
 			t.Errorf("record %s: verdict %q, blackout measured by %q; want passed, and the witness",
 				r.ID, r.Conclusion(), r.Limits[0].By)
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/protection"
@@ -136,13 +136,13 @@ func (c *testCluster) supervises(guest, gocbRef string) {
 // recordsBlackout waits for the signed record of a move with the measured blackout of the guest.
 func (c *testCluster) recordsBlackout(guest string) {
 	c.t.Helper()
-	measured := func(m audit.Measurement) bool { return m.Guest == guest && m.Frames > 0 && m.MinBlackoutMs != nil }
+	measured := func(m evidence.Measurement) bool { return m.Guest == guest && m.Frames > 0 && m.MinBlackoutMs != nil }
 	e2e.WaitFor(c.t, "the record of a move with the blackout of "+guest, func() bool {
 		list, err := api.ListRecords.Call(within(c.t), c.Client(hostA), api.RecordsRequest{})
 		must(c.t, err)
-		return slices.ContainsFunc(list, func(e audit.Envelope) bool {
+		return slices.ContainsFunc(list, func(e evidence.Envelope) bool {
 			r, err := e.Record()
-			return err == nil && r.Kind == audit.Move && slices.ContainsFunc(r.Measured, measured)
+			return err == nil && r.Kind == evidence.Move && slices.ContainsFunc(r.Measured, measured)
 		})
 	})
 }

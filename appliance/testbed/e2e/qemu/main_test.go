@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"bumpless/appliance/testbed/e2e"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/migrator"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
+	if len(os.Args) == 3 && os.Args[1] == "migrator" {
+		os.Exit(migrator.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
 	e2e.Suite{PerCPU: 1, Programs: []string{e2e.Bumpless}}.Main(m)
 }

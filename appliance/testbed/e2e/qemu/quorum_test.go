@@ -13,7 +13,7 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // daemon returns the PID of a host's daemon in that host's namespace. The daemon is the child of PID 1 that has the
@@ -66,7 +66,7 @@ func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 	last := c.move(hostB)
 	must(t, <-asked)
 	must(t, everyLink(hostA, c.Bed.Heal))
-	var result gatewayapi.Result
+	var result migratorapi.Result
 	must(t, json.Unmarshal(last.Result, &result))
 	here, other := hostA, hostB
 	switch {
@@ -169,7 +169,7 @@ func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 // has given up its right to run the guest, and is sending the COMMIT message to the destination.
 func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
 	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s",
-		c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
+		c.Bed.Host(source).PID(), RunDir, migratorapi.CommittedMarker)
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
 		found, err := filepath.Glob(pattern)
 		if err != nil {

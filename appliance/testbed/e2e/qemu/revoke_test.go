@@ -9,7 +9,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 )
 
 // The guest's memory has reached host-b, and only the switchover is left, when host-b's certificate is revoked.

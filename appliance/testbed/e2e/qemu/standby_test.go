@@ -95,8 +95,8 @@ func TestE2EAFailingHostIsEvacuatedFromAWarmStandby(t *testing.T) {
 	c.evacuatedFrom(c.warm(hostA, ""))
 }
 
-// killGateway kills the migration process of a standby on a host.
-func (c *testCluster) killGateway(host, standby, role string) {
+// killMigrator kills the migration process of a standby on a host.
+func (c *testCluster) killMigrator(host, standby, role string) {
 	c.t.Helper()
 	pid, err := os.ReadFile(filepath.Join(filepath.Dir(c.Socket(host)), "moves", standby, role+".pid"))
 	must(c.t, err)
@@ -122,8 +122,8 @@ func (c *testCluster) rebuiltAfter(faults ...func(standby string)) {
 func TestE2EAStandbyIsRebuiltAfterTheLossOfAProcess(t *testing.T) {
 	c := newStandbyCluster(t)
 	c.rebuiltAfter(
-		func(standby string) { c.killGateway(hostA, standby, "source") },
-		func(standby string) { c.killGateway(hostB, standby, "destination") },
+		func(standby string) { c.killMigrator(hostA, standby, "source") },
+		func(standby string) { c.killMigrator(hostB, standby, "destination") },
 		func(string) { c.killQEMU(hostB) },
 	)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/vm"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 	"bumpless/migrate/policy"
 	"bumpless/migrate/qemu"
 	"bumpless/migrate/replay"
@@ -32,7 +32,7 @@ func TestE2ETracingDoesNotDisturbTheGuest(t *testing.T) {
 		t.Fatalf("the monitors for moves on host-a = %q, %v; want one", sockets, err)
 	}
 	cfg := trace.Config{Guest: guest1, QMP: sockets[0], Path: filepath.Join(t.TempDir(), "trace"), Ms: 3000}
-	if r, err := trace.Run(t.Context(), cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {}); err != nil ||
+	if r, err := trace.Run(t.Context(), cfg, qemu.NewSource(cfg.QMP), func(migratorapi.Event) {}); err != nil ||
 		r.Outcome != trace.Recorded {
 		t.Fatalf("Run() = %+v, %v; want it recorded", r, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/setup"
+	"bumpless/appliance/flows/setup"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/refsite"

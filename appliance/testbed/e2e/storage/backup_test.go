@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/evidence"
 	. "bumpless/appliance/testbed"
 )
 
@@ -90,7 +90,7 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 
 	// The guest overwrites a block that the backup has not read yet.
 	const late = 11 << 20
-	wrote, facts := false, audit.BackupFacts{}
+	wrote, facts := false, evidence.BackupFacts{}
 	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.Progress) {
 		if line.Total > 0 && !wrote {
 			wrote = l.write(hostA, "vm", late, 0x22, writeLimit)

@@ -11,7 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
-	"bumpless/appliance/backup"
+	"bumpless/appliance/storage/backup"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/watchdog/health"

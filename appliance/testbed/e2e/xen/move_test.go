@@ -11,9 +11,9 @@ import (
 	"time"
 
 	. "bumpless/appliance/testbed/xen"
-	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/link/linktest"
+	"bumpless/migrate/migratorapi"
 )
 
 // beatLog records the arrival times of a guest's status lines from both hosts.
@@ -58,7 +58,7 @@ func (l *beatLog) gap(since time.Time) (longest, at time.Duration) {
 	return longest, at
 }
 
-// mover moves a guest between two Xen hosts. It starts the migration processes (gateways) itself, as the daemons would.
+// mover moves a guest between two Xen hosts. It starts the migration processes (migrators) itself, as the daemons would.
 type mover struct {
 	t     *testing.T
 	files map[*Host]link.Files
@@ -69,17 +69,17 @@ type mover struct {
 
 // killed stands for the outcome of a move in which the test kills the source's migration process once the destination
 // has reported that it is ready to run the guest.
-const killed gatewayapi.Outcome = "killed"
+const killed migratorapi.Outcome = "killed"
 
-func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig),
-	want gatewayapi.Outcome) gatewayapi.Result {
+func (m *mover) move(from, to *Host, guest string, change func(*migratorapi.SourceConfig),
+	want migratorapi.Outcome) migratorapi.Result {
 	m.t.Helper()
 	m.n++
 	id := fmt.Sprint("m", m.n)
 	dir := "/run/move/" + id
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
-	destination, err := to.StartGateway(ctx, "destination", dir, gatewayapi.DestinationConfig{
+	destination, err := to.StartMigrator(ctx, "destination", dir, migratorapi.DestinationConfig{
 		Move:   id,
 		Guest:  guest,
 		Domain: guest,
@@ -91,11 +91,11 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 		m.t.Fatal(err)
 	}
 	defer destination.Close()
-	listens, err := destination.Await(nil, func(e gatewayapi.Event) bool { return len(e.Addresses) > 0 })
+	listens, err := destination.Await(nil, func(e migratorapi.Event) bool { return len(e.Addresses) > 0 })
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	c := gatewayapi.SourceConfig{
+	c := migratorapi.SourceConfig{
 		Move:         id,
 		Guest:        guest,
 		Domain:       guest,
@@ -109,13 +109,13 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 		WrittenDisks: []string{SharedDevice},
 	}
 	change(&c)
-	source, err := from.StartGateway(ctx, "source", dir, c)
+	source, err := from.StartMigrator(ctx, "source", dir, c)
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	defer source.Close()
 	began := time.Now()
-	logPhase := func(e gatewayapi.Event) {
+	logPhase := func(e migratorapi.Event) {
 		if p := e.Pass; p != nil {
 			m.t.Logf("%6.2f s  pass %d: %d pages, %d KiB held, %d KiB queued", time.Since(began).Seconds(), p.Number,
 				p.Pages, p.HeldBytes>>10, p.QueuedBytes>>10)
@@ -124,18 +124,18 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 		}
 	}
 	if want == killed {
-		if _, err := source.Await(logPhase, func(e gatewayapi.Event) bool {
-			return e.Phase == gatewayapi.AtReady
+		if _, err := source.Await(logPhase, func(e migratorapi.Event) bool {
+			return e.Phase == migratorapi.AtReady
 		}); err != nil {
 			m.t.Fatal(err)
 		}
 		if _, err := from.Run(m.t.Context(),
-			`for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'gateway[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
+			`for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'migrator[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
 			m.t.Fatal(err)
 		}
 		there, err := destination.Result(nil)
-		m.t.Logf("the source's gateway was killed; destination %s, %s, %v", there.Outcome, there.Reason, err)
-		return gatewayapi.Result{Outcome: killed, TotalS: time.Since(began).Seconds()}
+		m.t.Logf("the source's migrator was killed; destination %s, %s, %v", there.Outcome, there.Reason, err)
+		return migratorapi.Result{Outcome: killed, TotalS: time.Since(began).Seconds()}
 	}
 	r, err := source.Result(logPhase)
 	if err != nil {
@@ -233,15 +233,15 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		what     string
 		from, to *Host
 		runs     *Host
-		change   func(*gatewayapi.SourceConfig)
-		want     gatewayapi.Outcome
+		change   func(*migratorapi.SourceConfig)
+		want     migratorapi.Outcome
 	}{
-		{"moved", a, b, b, func(*gatewayapi.SourceConfig) {}, gatewayapi.Moved},
-		{"late at READY", b, a, b, func(c *gatewayapi.SourceConfig) {
-			c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 4000
-		}, gatewayapi.RolledBack},
-		{"killed at READY", b, a, b, func(c *gatewayapi.SourceConfig) {
-			c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 60_000
+		{"moved", a, b, b, func(*migratorapi.SourceConfig) {}, migratorapi.Moved},
+		{"late at READY", b, a, b, func(c *migratorapi.SourceConfig) {
+			c.PauseAt, c.BudgetMs = migratorapi.AtReady, 4000
+		}, migratorapi.RolledBack},
+		{"killed at READY", b, a, b, func(c *migratorapi.SourceConfig) {
+			c.PauseAt, c.BudgetMs = migratorapi.AtReady, 60_000
 		}, killed},
 	} {
 		began := time.Now()
@@ -260,7 +260,7 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		runsOnlyOn(t, c.runs, "g1", a, b)
 		gap, at := beats.gap(began)
 		t.Logf("%s: %s in %.1f s, blackout of %.0f ms at %.1f s; stopped for %.0f ms; %d disk writes",
-			c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
+			c.what, r.Outcome, r.TotalS, migratorapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
 	}
 	return last
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	. "bumpless/appliance/testbed/xen"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 // policyLoad is the kind of memory workload that the migration policies from the research literature were designed for.
@@ -65,7 +65,7 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 			t.Errorf("%s: the guest reports %+v; want boot %s and no corrupt page", method, after, last.Boot)
 		}
 		gap, at := beats.gap(began)
-		s := sample{float64(bytes) / 1e6, took.Seconds(), gatewayapi.Ms(gap)}
+		s := sample{float64(bytes) / 1e6, took.Seconds(), migratorapi.Ms(gap)}
 		t.Logf("%s: %.1f MB in %.1f s, blackout of %.0f ms at %.1f s", method, s.megabytes, s.seconds, s.blackoutMs,
 			at.Seconds())
 		if used := 8 * s.megabytes / s.seconds; method == "xl" && used < 0.75*float64(mbit) {
@@ -104,10 +104,10 @@ func (m *mover) by(method string, from, to *Host, guest string) {
 		m.byXL(from, to, guest)
 		return
 	}
-	r := m.move(from, to, guest, func(c *gatewayapi.SourceConfig) {
+	r := m.move(from, to, guest, func(c *migratorapi.SourceConfig) {
 		c.Policy, c.BudgetMs = method, 60_000
-	}, gatewayapi.Moved)
-	if r.Outcome != gatewayapi.Moved {
+	}, migratorapi.Moved)
+	if r.Outcome != migratorapi.Moved {
 		m.t.Fatalf("%s: %s, %s", method, r.Outcome, r.Reason)
 	}
 }

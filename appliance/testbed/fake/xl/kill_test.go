@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/migratorapi"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 	sourceXL    = "xl"
 )
 
-// death is a test case that kills one process during one step of a move. The process is either side's gateway,
+// death is a test case that kills one process during one step of a move. The process is either side's migrator,
 // the source's xl, or the process that holds that xl's pipes.
 type death struct {
 	of, in string
@@ -156,10 +156,10 @@ func (s *site) moveAndKill(from, to string, d death) {
 	if d.in == committing {
 		s.must(to, signal(destination, "STOP"))
 		if d.of == source {
-			defer s.must(to, signal(destination, "CONT")+" || true") // the daemon may have killed the gateway
+			defer s.must(to, signal(destination, "CONT")+" || true") // the daemon may have killed the migrator
 		}
 		s.must(xl, "rm "+heldFile+" "+holdFile)
-		s.must(from, "until [ -e "+lastMove+"/"+gatewayapi.CommittedMarker+" ]; do sleep 0.01; done")
+		s.must(from, "until [ -e "+lastMove+"/"+migratorapi.CommittedMarker+" ]; do sleep 0.01; done")
 	}
 	s.must(hosts[d.of], signal(d.of, "KILL"))
 	s.must(xl, "rm -f "+heldFile+" "+holdFile)

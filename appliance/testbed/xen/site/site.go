@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"bumpless/appliance/pki"
+	"bumpless/appliance/identity/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/protection"

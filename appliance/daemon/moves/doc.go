@@ -1,3 +1,0 @@
-// Package moves runs the gateways (bumpless/migrate) for this host's moves. Each move has one gateway process on its
-// source and one on its destination. The agent starts a move and receives its outcome.
-package moves

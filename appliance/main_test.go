@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed"
 )
 
 // asProgram is the environment variable that makes the test binary run as the bumpless program.
@@ -103,11 +105,14 @@ func newSite(t *testing.T, more string) (dir string) {
 	if err := os.WriteFile(dir+"/site.yaml", []byte(site), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"pki", "init", dir + "/p", "t"}, {"pki", "host", dir + "/p", "h", address},
-		{"setup", "--host-file", dir + "/host.yaml", dir + "/site.yaml"}} {
+	for _, args := range [][]string{{"pki", "init", dir + "/p", "t"},
+		{"pki", "issue", "h", "HOST", address, "--ca-dir", dir + "/p"}} {
 		if out, err := program(args...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v %s", args, err, out)
 		}
+	}
+	if err := testbed.Provision("/", dir+"/host.yaml", dir+"/site.yaml"); err != nil {
+		t.Fatal(err)
 	}
 	return dir
 }
@@ -158,7 +163,7 @@ func TestSIGTERMEndsTheDaemonWithStatus0(t *testing.T) {
 	var out []byte
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		// fails before the daemon listens, and after the first success
-		_ = program("init", "--host-file", dir+"/host.yaml").Run()
+		_ = program("site", "recover", "--host-file", dir+"/host.yaml").Run()
 		out, err = program("status", "--json", "--host-file", dir+"/host.yaml").CombinedOutput()
 		if err == nil && strings.Contains(string(out), `"leader":"h"`) {
 			break

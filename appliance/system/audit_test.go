@@ -28,13 +28,13 @@ func TestConsoleCommandsAreEnteredWithoutTheDaemonAndWithoutKeys(t *testing.T) {
 	port := &consolePort{device: "/dev/ttyS0"}
 	commands := []console.Command{
 		{Use: "unlock KEY", Run: func(_ io.Writer, args []string) error { return errors.New("wrong key " + args[0]) }},
-		{Use: "name NAME", Run: func(io.Writer, []string) error { return nil }},
+		{Use: "bus PORT", Run: func(io.Writer, []string) error { return nil }},
 	}
 	alice, olga := api.Caller{Name: "alice", Role: api.Engineer}, api.Caller{Name: "olga", Role: api.Operator}
 	// The entries show the results.
 	_ = gate.guard(alice, m.audited(alice, port, commands))[0].Call(t.Context(), silent, []string{"hush"})
 	_ = gate.guard(olga, m.audited(olga, port, commands))[0].Call(t.Context(), silent, []string{"hush"})
-	_ = m.audited(setupUser, port, commands)[1].Call(t.Context(), silent, []string{"host-a"})
+	_ = m.audited(setupUser, port, commands)[1].Call(t.Context(), silent, []string{"eth2"})
 
 	m.trail.Flush(t.Context())
 	var got []string
@@ -46,7 +46,7 @@ func TestConsoleCommandsAreEnteredWithoutTheDaemonAndWithoutKeys(t *testing.T) {
 			string(l.Result)}, " "))
 	}
 	want := "alice console/command unlock started; alice console/unlock  failed; " +
-		"olga console/command unlock refused; setup console/name host-a started; setup console/name host-a done"
+		"olga console/command unlock refused; setup console/bus eth2 started; setup console/bus eth2 done"
 	if strings.Join(got, "; ") != want {
 		t.Errorf("the entries are %q; want %q", got, want)
 	}

@@ -119,8 +119,7 @@ type pendingJoin struct {
 }
 
 // InstallRelease implements setup.Machine. It asks the questions of `site join` first, so that no user is needed
-// after the
-// reboot.
+// after the reboot.
 func (n *newHost) InstallRelease(ctx context.Context, token enrolment.Token, offer enrolment.Offer) error {
 	differs := fmt.Sprintf("site %s runs release %s, and this machine runs %s", offer.Local.Site, offer.Release, n.release)
 	if n.askSecret == nil || n.flags.DryRun || n.release != n.m.release {

@@ -99,8 +99,7 @@ func (s State) CheckToken(t Token, atMs int64) *Refusal {
 // TokenUsed returns the refusal of a token that another machine has used to join as the named host.
 func TokenUsed(host string) *Refusal {
 	return refuse(NotAllowed, "another machine has used this token to join as host %[1]s: run `bumpless host token` "+
-		"on a "+
-		"server for a new token; if you do not know that machine, run `bumpless host remove %[1]s`", host)
+		"on a server for a new token; if you do not know that machine, run `bumpless host remove %[1]s`", host)
 }
 
 // checkVacant returns a refusal unless the host is a member with that role, and no machine has its name.

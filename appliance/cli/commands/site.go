@@ -118,8 +118,7 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 }
 
 // setupError returns the error of `site create` or `site join`. After Ctrl-C, the error of the interrupted step
-// would blame
-// the network or the daemon.
+// would blame the network or the daemon.
 func setupError(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, context.Canceled) {
 		return errors.New("interrupted: repeat the same command to finish the setup of this machine")
@@ -148,8 +147,7 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 	}
 	if r.Hosts < 3 && len(r.Tokens) == 0 {
 		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%shost token` on "+
-			"a server, "+
-			"with --witness for a witness.\n", v.Prefix)
+			"a server, with --witness for a witness.\n", v.Prefix)
 	}
 	if r.Role == "server" && !r.OfflineCA {
 		printf("\nOn your laptop, run this command, "+

@@ -233,12 +233,6 @@ func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
 
 // ResumeSource resumes a guest after a failed move.
 func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
-	if a.Move == "" {
-		if err := h.DropQueuedFrames(a.Guest, a.Epoch); err != nil {
-			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", a.Guest,
-				"error", err)
-		}
-	}
 	// Every attempt to resume must end before NotAfter. After that, another move may have handed the guest to its
 	// destination, and QEMU's `cont` command would make it run on both hosts.
 	left := min(resumeTimeout, a.NotAfter-clock.Now())

@@ -37,8 +37,7 @@ management:
   syslog: {server: "` + controlCentre + `:6514", ca_file: /etc/bumpless/files/utility.crt}
   snmp: {enabled: true, users: [{name: noc, authentication_file: /etc/bumpless/files/a, privacy_file: /etc/bumpless/files/p}]}
 hosts:
-  - {name: host-a, role: server, lan_a: 10.77.1.1, lan_b: 10.77.2.1, management: {address: 10.77.4.1}, 
-memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}}
+  - {name: host-a, role: server, lan_a: 10.77.1.1, lan_b: 10.77.2.1, management: {address: 10.77.4.1}, memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}}
 `
 
 const password = "correct horse battery"

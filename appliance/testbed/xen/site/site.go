@@ -210,8 +210,7 @@ setsid bumpless run --host %s >%s 2>&1 </dev/null &`, i+1, i+1, name, DaemonLog)
 }
 
 // bootstrap runs `bumpless site recover` until it succeeds. The command fails until the other hosts confirm that
-// they have
-// no Raft log yet.
+// they have no Raft log yet.
 func (s *Site) bootstrap(ctx context.Context) error {
 	for {
 		_, err := s.Hosts[Servers[0]].Run(ctx, Bumpless+"site recover")

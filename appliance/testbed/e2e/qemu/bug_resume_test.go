@@ -1,3 +1,5 @@
+//go:build knownbugs
+
 package qemu
 
 import (

@@ -85,6 +85,7 @@ func (w Watch[In, Line]) Call(ctx context.Context, conn Conn, in In, onLine func
 func (w Watch[In, Line]) bind(handle func(context.Context, Caller, In, func(Line)) error) handler {
 	return handler{
 		route: w.Route,
+		valid: func(request []byte) bool { return decodeInto(request, new(In)) == nil },
 		watch: func(ctx context.Context, by Caller, request []byte, onLine func([]byte) error) error {
 			in, err := decodeRequest[In](request)
 			if err != nil {

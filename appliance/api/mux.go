@@ -33,7 +33,7 @@ type Mux struct {
 	trail      *trail.Trail // nil if requests are only logged
 
 	mu          sync.Mutex
-	lastLogged  map[*Route]logMark       // of Frequent routes
+	lastLogged  map[*Route]loggedRequest // of Frequent routes
 	connections map[connection]time.Time // the time of the last request
 }
 
@@ -41,12 +41,13 @@ type Mux struct {
 // Endpoint, a Watch or a Stream.
 type handler struct {
 	route  *Route
+	valid  func(request []byte) bool // reports whether watch can decode the request
 	call   func(context.Context, Caller, []byte) ([]byte, error)
 	watch  func(context.Context, Caller, []byte, func([]byte) error) error
 	accept func(context.Context, Caller, []byte) (func(io.ReadWriteCloser), error)
 }
 
-type logMark struct {
+type loggedRequest struct {
 	caller  Caller
 	subject subject
 	at      time.Time
@@ -54,7 +55,7 @@ type logMark struct {
 
 // NewMux returns a Mux without handlers.
 func NewMux(log *slog.Logger) *Mux {
-	m := &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]logMark{}}
+	m := &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]loggedRequest{}}
 	m.operations.log = log
 	m.SetConfig(config.NewLive(config.Site{}))
 	return m
@@ -320,6 +321,6 @@ func (m *Mux) loggedRecently(r *Route, c Caller, about subject) bool {
 	if last.caller == c && last.subject == about && time.Since(last.at) < frequentLogInterval {
 		return true
 	}
-	m.lastLogged[r] = logMark{c, about, time.Now()}
+	m.lastLogged[r] = loggedRequest{c, about, time.Now()}
 	return false
 }

@@ -408,7 +408,8 @@ func (s *Session) beginsOperation(ctx context.Context, r *Route, request []byte)
 		return by, false
 	}
 	by, err := s.authorise(r, request)
-	return by, err == nil && by.IsUser()
+	valid := s.mux.handlers[r].valid
+	return by, err == nil && by.IsUser() && valid != nil && valid(request)
 }
 
 // operate begins an operation and watches it. The audit trail gets the result of the operation, not that of the watch.

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/input"
-	"bumpless/appliance/stationbus"
 )
 
 // Provision writes the host file and the saved configuration of a site file below the directory root. The host is then
@@ -15,11 +13,6 @@ func Provision(root, hostFile, siteFile string) error {
 	site, err := config.Load(siteFile)
 	if err != nil {
 		return err
-	}
-	for i, g := range site.Guests {
-		if site.Guests[i], err = stationbus.ExpandSCD(g, input.Files{}, filepath.Dir(siteFile)); err != nil {
-			return err
-		}
 	}
 	site.Revision = 0
 	return errors.Join(config.Saved{Site: site}.Write(filepath.Join(root, site.StateDir)),

@@ -116,8 +116,9 @@ var rules = []rule{
 		reason: "package vm and the Xen driver must not depend on the QEMU driver",
 	},
 	{
-		from:   []string{"appliance"},
-		except: []string{"appliance/support/doctor", "appliance/daemon/guests/instances", "appliance/testbed", "appliance/vm/xen"},
+		from: []string{"appliance"},
+		except: []string{"appliance/support/doctor", "appliance/daemon/guests/instances", "appliance/testbed",
+			"appliance/vm/xen"},
 		deny:   []string{"appliance/vm/xen"},
 		reason: "use the interfaces of package vm instead of the Xen driver",
 	},

@@ -89,7 +89,7 @@ func code(v any) string { return fmt.Sprintf("`%v`", v) }
 // help returns the output of `bumpless help`, and reports whether the topic exists.
 func help(topic ...string) (string, bool) {
 	var out bytes.Buffer
-	p := cli.Program{Out: &out, Err: &out}
+	p := cli.Program{In: strings.NewReader(""), Out: &out, Err: &out}
 	status := p.Main(context.Background(), append([]string{"help"}, topic...))
 	return out.String(), status == commands.Done
 }
@@ -163,8 +163,8 @@ func alarmReference(t *testing.T, p *page) {
 		}
 	}
 	p.text("## Redundancy",
-		"`bumpless status` also reports whether the site is fully redundant. Unless it is, drills are refused and `update`\n"+
-			"waits. With `--json`, each reason has one of these codes.")
+		"`bumpless status` also reports whether the site is fully redundant. Unless it is, drills are refused and\n"+
+			"`site update` waits. With `--json`, each reason has one of these codes.")
 	p.table("code|meaning", constants(t, "appliance/api", "RedundancyCode"))
 }
 

@@ -31,8 +31,8 @@ type AcceptanceStart struct {
 	Signature evidence.Signature `json:"signature"`
 }
 
-// AcceptanceRequest asks for an acceptance report. The host gathers all facts itself, and lists every drill since Start.
-// The client only explains why the other drills did not run.
+// AcceptanceRequest asks for an acceptance report. The host gathers all facts itself, and lists every drill since
+// Start. The client only explains why the other drills did not run.
 type AcceptanceRequest struct {
 	Start   AcceptanceStart `json:"start"`
 	Omitted []OmittedDrill  `json:"omitted,omitempty"`

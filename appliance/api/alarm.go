@@ -272,7 +272,7 @@ type HostReport struct {
 	Standbys map[string]StandbyReport `json:"standbys,omitempty"`
 }
 
-// StandbyReport is the latest report of the migration process that keeps a guest's standby current.
+// StandbyReport is the latest report of the migrator that keeps a guest's standby current.
 type StandbyReport struct {
 	// ID identifies the standby. The report is obsolete if the cluster state lists no standby with this ID.
 	ID string `json:"id"`

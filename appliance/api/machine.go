@@ -87,7 +87,7 @@ func (v Versions) Describe() string {
 	return text
 }
 
-// MarkUpdatingRequest records that this host is being updated to Version. An empty Version clears the record.
+// MarkUpdatingRequest records that this host is being updated to Version. An empty Version withdraws that.
 type MarkUpdatingRequest struct {
 	Version string `json:"version"`
 }

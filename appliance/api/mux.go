@@ -18,7 +18,7 @@ import (
 // CallTimeout bounds the handler of an Endpoint. Watches and streams have no time limit.
 const CallTimeout = 30 * time.Second
 
-// frequentLogInterval is the minimum time between two log records for the same caller of a route that is marked
+// frequentLogInterval is the minimum time between two log lines for the same caller of a route that is marked
 // Frequent, such as keystrokes.
 const frequentLogInterval = time.Minute
 

@@ -104,7 +104,7 @@ type ProposeAnswer struct {
 }
 
 // CommitRequest notifies a move's destination that the source has given up the guest, so the destination may run it.
-// The source's daemon sends it when the migration processes get no confirmation from the destination.
+// The source's daemon sends it when the migrators get no confirmation from the destination.
 type CommitRequest struct {
 	Move string `json:"move"`
 }

@@ -9,10 +9,10 @@ import (
 	"bumpless/appliance/evidence"
 )
 
-// Fact is a named detail of an audit record, as text for users.
+// Fact is a named detail of a signed record, as text for users.
 type Fact struct{ Name, Text string }
 
-// RecordFacts returns all details of an audit record. A name can occur several times.
+// RecordFacts returns all details of a signed record. A name can occur several times.
 func RecordFacts(r evidence.Record) (facts []Fact) {
 	line := func(name, text string) {
 		if text != "" {

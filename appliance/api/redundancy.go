@@ -224,8 +224,8 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 // they are being moved or resynchronised, because the user has accepted that a partner is not able to trip.
 func (s Status) ForcedRedundancy() Redundancy { return s.forced(func(Guest) bool { return false }) }
 
-// ForcedUpdateRedundancy is like ForcedRedundancy, but also ignores every guest whose replica waiting would not restore.
-// An update stops no guest, and it may be what repairs the replica.
+// ForcedUpdateRedundancy is like ForcedRedundancy, but also ignores every guest whose replica waiting would not
+// restore. An update stops no guest, and it may be what repairs the replica.
 func (s Status) ForcedUpdateRedundancy() Redundancy { return s.forced(Guest.replicaIsStuck) }
 
 // replicaIsStuck reports whether the guest's replica will not allow a failover until an operator acts.

@@ -49,7 +49,7 @@ var (
 type MoveRequest struct {
 	Guest string `json:"guest"`
 	To    string `json:"to"`
-	// Reason is a free-text comment for the event and the audit record.
+	// Reason is a free-text comment for the event and the signed record.
 	Reason string `json:"reason,omitempty"`
 	// Drill marks the move as a step of the drill that the caller has in progress. Without one, the move is refused.
 	Drill bool `json:"drill,omitempty"`

@@ -68,8 +68,8 @@ func (r *Route) Shape() (kind Kind, request, response reflect.Type) {
 	return r.kind, r.request, r.response
 }
 
-// Repeatable reports whether it does no harm if a request is handled twice. An Urgent request may be sent as a datagram,
-// so its handler must allow that.
+// Repeatable reports whether it does no harm if a request is handled twice. An Urgent request may be sent as a
+// datagram, so its handler must allow that.
 func (r *Route) Repeatable() bool { return r.Effect == EffectRead || r.Urgent || r.LargeResponse }
 
 // Allow returns a *Refusal with the code "permission-denied" unless c has one of the route's roles.

@@ -122,7 +122,7 @@ func (v *localCommands) keygenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen FILE",
 		Short: "create the key that reads backups, and print the setting for the site",
-		Long:  "Keep FILE with the CA's key, away from the site. Without it no backup can be restored.",
+		Long:  "Keep FILE and a copy of ca.crt away from the site. Without it no backup can be restored.",
 		Args:  commands.AtMost("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {

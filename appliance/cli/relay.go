@@ -179,6 +179,6 @@ func (v *localCommands) relayRulesCommand(r *relayFlags) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&remove, "remove", false,
-		"remove the rule that a killed `bumpless relay --install` has left behind")
+		"remove the rule that a killed relay has left behind")
 	return c
 }

@@ -112,7 +112,9 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 }
 
 // verifyRecords verifies records against the CA in the file ca. revoked is the value of --revoked.
-func (v *localCommands) verifyRecords(t *target, list []evidence.Envelope, ca, revoked string) (evidence.Report, error) {
+func (v *localCommands) verifyRecords(
+	t *target, list []evidence.Envelope, ca, revoked string,
+) (evidence.Report, error) {
 	authority, err := evidence.Authority(ca)
 	if err != nil {
 		return evidence.Report{}, err

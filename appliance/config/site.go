@@ -216,7 +216,7 @@ type Host struct {
 	// of the memory for the host and for moves. Required for a server.
 	MemoryForGuestsMiB int `yaml:"memory_for_guests_mib"`
 	// GuestCPUs lists the CPUs that are reserved for vCPUs, by distinct numbers from 0 to 1023. The daemon, the
-	// migration processes and QEMU's other threads run on the remaining CPUs, so a move takes no CPU time from a
+	// migrators and QEMU's other threads run on the remaining CPUs, so a move takes no CPU time from a
 	// guest. Set it if guests have protection deadlines, and leave one or two CPUs for the host. Default none:
 	// vCPUs run on all CPUs.
 	GuestCPUs []int `yaml:"guest_cpus"`
@@ -406,8 +406,9 @@ func (t Timing) Replicated() replicated.Timing {
 	}
 }
 
-// PetIntervalMs returns the longest time between two pets of the watchdog, and between two lease requests. It is 500 ms,
-// or up to 2 s on slow hosts. It is shorter if a late pet would reset the host, or two lost requests would end a lease.
+// PetIntervalMs returns the longest time between two pets of the watchdog, and between two lease requests. It is
+// 500 ms, or up to 2 s on slow hosts. It is shorter if a late pet would reset the host, or two lost requests would end
+// a lease.
 func (t Timing) PetIntervalMs() int {
 	return min(max(500, t.ElectionMs/2), 2000, t.LeaseMs/4, t.WatchdogTimeoutMs/2)
 }

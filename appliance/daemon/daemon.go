@@ -108,7 +108,7 @@ type Options struct {
 	HostFile string
 	Host     string
 	Log      *slog.Logger
-	// Release is the version of this program. It is stored in audit records.
+	// Release is the version of this program. It is stored in signed records.
 	Release string
 	// Frontends run beside the daemon and use its API in the same process.
 	Frontends []Frontend

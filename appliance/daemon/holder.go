@@ -24,8 +24,8 @@ func Hold(o holder.Options) error {
 	return holder.Run(o, guests)
 }
 
-// xenDestroyer ends the migration processes (migrators) before it destroys the destination instance of a move. Under Xen
-// a migration process creates the domain, so it could otherwise create one after the watchdog process has concluded
+// xenDestroyer ends the migrators before it destroys the destination instance of a move. Under Xen
+// a migrator creates the domain, so it could otherwise create one after the watchdog process has concluded
 // that the host has no guests.
 type xenDestroyer struct {
 	vm.Destroyer

@@ -89,7 +89,7 @@ type Record struct {
 	Measured []Measurement `json:"measured,omitempty"`
 	// Stops has one entry for each planned move that the record covers.
 	Stops []Stop `json:"stops,omitempty"`
-	// Figures are the statistics of a move, as measured by the migration process on the source host.
+	// Figures are the statistics of a move, as measured by the migrator on the source host.
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
 	// Backup is set in the record of an operation on a backup.
@@ -147,11 +147,11 @@ type Step struct {
 	Text string `json:"text"`
 }
 
-// Stop is the time from stopping a guest until it ran again, as measured by the migration process of one move.
+// Stop is the time from stopping a guest until it ran again, as measured by the migrator of one move.
 type Stop struct {
 	Guest string   `json:"guest"`
 	Move  string   `json:"move"`
-	Ms    *float64 `json:"ms"` // nil if the migration process has reported no figure
+	Ms    *float64 `json:"ms"` // nil if the migrator has reported no figure
 }
 
 // StopOf returns the Stop of a move, given its statistics in the form of Record.Figures, which may be empty.

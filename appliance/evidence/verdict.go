@@ -197,7 +197,7 @@ func (l Limit) interruption(m Measurement, stopMs *float64) Result {
 }
 
 // blackout returns the result for a blackout that the station bus shows to be between minMs and maxMs. A lower bound
-// can only prove a failure. To pass, the limit needs the upper bound or the migration process's figure stopMs, and
+// can only prove a failure. To pass, the limit needs the upper bound or the migrator's figure stopMs, and
 // stopMs must not contradict the station bus.
 func (l Limit) blackout(minMs, maxMs float64, stopMs *float64) Result {
 	value := maxMs

@@ -2,8 +2,8 @@
 // packages below it are the front ends.
 //
 // Each front end is an unprivileged child process of the daemon, so a crash or a flood costs no lease and delays no
-// other front end. Package daemon/monitor/frontends starts the process, and gives it its settings and its sockets. The process
-// follows the daemon's api.View, and sends the requests of its users to the daemon, which authorises them.
+// other front end. Package daemon/monitor/frontends starts the process, and gives it its settings and its sockets. The
+// process follows the daemon's api.View, and sends the requests of its users to the daemon, which authorises them.
 package frontend
 
 import (

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Identity is the certificate and the key with which a host's front ends identify themselves as TLS servers. Its holder
+// Identity is the certificate and the key with which a host's front ends identify themselves as TLS servers. Its owner
 // has no rights in the site.
 type Identity struct {
 	CertPEM string `json:"cert_pem"`

@@ -60,7 +60,7 @@ func (a Ability) Obstacle() string { return cmp.Or(a.Reason, a.Doubt) }
 const (
 	// holdOff is how long a fault of a stream must last before it changes the guest's condition.
 	holdOff = 250 * time.Millisecond
-	// unknownHoldOff is how long a server may be too busy to listen to the station bus before its view of the streams
+	// unknownHoldOff is how long a server may be too busy to listen to the station bus before its knowledge of the streams
 	// counts as unknown.
 	unknownHoldOff = time.Second
 	// maxQuiet is how long a server still counts as connected to the station bus after it last received a frame from

@@ -68,7 +68,7 @@ func ListenFor(
 	return l, nil
 }
 
-// OnEvent passes an event of the destination's migration process to the listener. Only the COMMIT event, after which
+// OnEvent passes an event of the destination's migrator to the listener. Only the COMMIT event, after which
 // the guest resumes, has an effect. l may be nil.
 func (l *FrameListener) OnEvent(event migratorapi.Event) {
 	if l == nil || event.Phase != migratorapi.Committed {
@@ -81,7 +81,7 @@ func (l *FrameListener) OnEvent(event migratorapi.Event) {
 }
 
 // Close stops the listener if the guest was never handed over to this host (no COMMIT message). Otherwise the listener
-// finishes by itself. Call Close once, when the migration process has exited.
+// finishes by itself. Call Close once, when the migrator has exited.
 func (l *FrameListener) Close() {
 	if l != nil {
 		close(l.closed)

@@ -12,7 +12,7 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// Report returns this host's view of the station bus and of all streams. The caller adds the local instances.
+// Report returns this host's observations of the station bus and of all streams. The caller adds the local instances.
 func (m *Monitor) Report() api.GuestsReport {
 	m.lock()
 	r := api.GuestsReport{

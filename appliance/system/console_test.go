@@ -20,7 +20,7 @@ import (
 )
 
 // The daemon must know which user is logged in at the appliance's console. It needs the user to authorize --force and
-// disruptive drills, and to write the events and the signed audit records.
+// disruptive drills, and to write the events and the signed signed records.
 func TestConsolePassesUserToDaemon(t *testing.T) {
 	dir, err := os.MkdirTemp("", "bl-")
 	if err != nil {

@@ -69,8 +69,9 @@ func setSysctls(dir string) (err error) {
 // firewallRules returns the nftables rules for what may reach the host itself. They do not affect the guests' frames,
 // which are bridged. host is the zero value while the machine has no configuration.
 //
-// The rules keep no state, because a stranger could fill a connection table and so block the leases. Instead, they admit
-// every TCP segment that opens no connection, and every datagram to the ephemeral ports, where only clients listen.
+// The rules keep no state, because a stranger could fill a connection table and so block the leases. Instead, they
+// admit every TCP segment that opens no connection, and every datagram to the ephemeral ports, where only clients
+// listen.
 func firewallRules(site config.Site, host config.Host) string {
 	var b strings.Builder
 	accept := func(format string, args ...any) { fmt.Fprintf(&b, "\t\t"+format+" accept\n", args...) }

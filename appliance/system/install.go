@@ -121,7 +121,8 @@ func withESP(flags uintptr, do func() error) error {
 }
 
 // setFallback makes the boot loader start the version good if the firmware loses its variables. The loader would
-// otherwise start the highest version, which may be a rejected version. setFallback writes only if that changes anything.
+// otherwise start the highest version, which may be a rejected version. setFallback writes only if that changes
+// anything.
 func setFallback(good string) error {
 	path, want := filepath.Join(espDir, disk.LoaderConfFile), disk.LoaderConf(good)
 	var have []byte

@@ -15,8 +15,8 @@ import (
 // ntpDir holds chronyd's configuration and its PID file.
 const ntpDir = "/run/ntp"
 
-// followNTP synchronizes the system clock to the NTP servers until ctx ends. chronyd parses packets from the network, so
-// it runs with its own user ID, and has only the capability to set the clock.
+// followNTP synchronizes the system clock to the NTP servers until ctx ends. chronyd parses packets from the network,
+// so it runs with its own user ID, and has only the capability to set the clock.
 func (m *machine) followNTP(ctx context.Context, servers []string) {
 	if len(servers) == 0 {
 		return

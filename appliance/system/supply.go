@@ -17,7 +17,8 @@ import (
 	"bumpless/image/disk"
 )
 
-// partInterval limits all downloads of the release together to about 55 Mbit/s, because they share a LAN with the leases.
+// partInterval limits all downloads of the release together to about 55 Mbit/s, because they share a LAN with the
+// leases.
 const partInterval = 100 * time.Millisecond
 
 // ReadBundle returns a part of the running release's bundle, which it assembles from the boot partition and the root

@@ -17,8 +17,8 @@ var outside []*os.File
 // firstOutsideFD is the file descriptor of the first of these sockets inside the namespaces.
 const firstOutsideFD = 3
 
-// EnterWithPorts is like Enter. It also returns count listeners on free ports of the machine's loopback address, through
-// which a user's browser can reach the test bed.
+// EnterWithPorts is like Enter. It also returns count listeners on free ports of the machine's loopback address,
+// through which a user's browser can reach the test bed.
 func EnterWithPorts(count int) ([]net.Listener, error) {
 	return EnterWithListeners(slices.Repeat([]func() (FileListener, error){ListenOnLoopback}, count)...)
 }

@@ -44,15 +44,15 @@ func (s Spec) NeedMiB() int {
 	return s.MemoryMiB + OverheadMiB
 }
 
-// MoveMiB returns the memory that the guest's migration processes need apart from their caches. It is an upper bound
+// MoveMiB returns the memory that the guest's migrators need apart from their caches. It is an upper bound
 // for both together, and therefore for each.
 func (s Spec) MoveMiB() int { return (3*s.MemoryMiB + 99) / 100 }
 
 // StandbyCacheMiB is the largest page cache of a standby, which lives for long and mostly sends the same few pages.
 const StandbyCacheMiB = 64
 
-// CacheMiB returns the size of the page cache for a migration process of the guest on this host. guests is the number
-// of the site's guests. Each has at most one migration process here, so all caches together take at most half of the
+// CacheMiB returns the size of the page cache for a migrator of the guest on this host. guests is the number
+// of the site's guests. Each has at most one migrator here, so all caches together take at most half of the
 // memory that is free.
 func (a Capabilities) CacheMiB(s Spec, guests int, standby bool) int {
 	mib := min(s.DeltaCacheMiB, a.SpareMiB(s, guests))
@@ -62,7 +62,7 @@ func (a Capabilities) CacheMiB(s Spec, guests int, standby bool) int {
 	return mib
 }
 
-// SpareMiB returns the part of the free memory that a migration process of the guest may use for caching.
+// SpareMiB returns the part of the free memory that a migrator of the guest may use for caching.
 func (a Capabilities) SpareMiB(s Spec, guests int) int {
 	if a.XenVersion != "" {
 		return s.MemoryMiB // FreeMiB is Xen's memory, but the process runs in dom0

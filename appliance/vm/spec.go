@@ -30,7 +30,7 @@ type Spec struct {
 	StateDir string // directory for the guest's UEFI variables and TPM state on this host
 	// Alone is true if the host starts the instance without a quorum. See MarkAlone.
 	Alone bool
-	// DeltaCacheMiB is the largest size of the cache in which a migration process keeps recently transferred pages.
+	// DeltaCacheMiB is the largest size of the cache in which a migrator keeps recently transferred pages.
 	// If a cached page must be sent again, only its changes are sent.
 	DeltaCacheMiB int
 }

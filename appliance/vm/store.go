@@ -154,7 +154,7 @@ func (s *Store) AgentSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), AgentSocket)
 }
 
-// MoveSocket returns the path of the instance's QMP socket that is reserved for the migration process.
+// MoveSocket returns the path of the instance's QMP socket that is reserved for the migrator.
 func (s *Store) MoveSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), MoveSocket)
 }

@@ -55,7 +55,7 @@ type StartGuest struct {
 }
 
 // KillGuest sends SIGKILL to every process of the guest on this host whose epoch is at most Epoch, regardless of its
-// status, and to the guest's migration process. A later GuestsObserved confirms the result.
+// status, and to the guest's migrator. A later GuestsObserved confirms the result.
 type KillGuest struct {
 	Guest string
 	Epoch uint64
@@ -64,7 +64,7 @@ type KillGuest struct {
 	Fault replicated.FaultKind
 }
 
-// PrepareIncoming creates the incoming instance and its migration process on the destination of a move, unless the
+// PrepareIncoming creates the incoming instance and its migrator on the destination of a move, unless the
 // clock has passed NotAfter. The daemon responds with GuestStarted, followed by IncomingReady or MoveResult.
 type PrepareIncoming struct {
 	Move     replicated.Move
@@ -78,7 +78,7 @@ type ExpectMove struct {
 	Epoch uint64 // epoch of the instance that runs on this host
 }
 
-// RunMove starts the source's migration process for the instance with the given epoch and connects it to
+// RunMove starts the source's migrator for the instance with the given epoch and connects it to
 // Move.Addresses. The daemon responds with MoveAsksToStop and MoveResult.
 type RunMove struct {
 	Move  replicated.Move
@@ -88,10 +88,10 @@ type RunMove struct {
 	TakesOver bool
 }
 
-// AllowStop permits the source's migration process to stop the guest. It is the response to MoveAsksToStop.
+// AllowStop permits the source's migrator to stop the guest. It is the response to MoveAsksToStop.
 type AllowStop struct{ Move string }
 
-// AbortMove terminates this host's migration process for the move, if there is one. The daemon must wait until that
+// AbortMove terminates this host's migrator for the move, if there is one. The daemon must wait until that
 // process has exited, and only then check the commit file that shows whether the guest was handed over, because a
 // running process could still hand it over. The daemon always responds with MoveResult.
 type AbortMove struct {
@@ -99,8 +99,8 @@ type AbortMove struct {
 	Why  string
 }
 
-// ResumeSource resumes (QMP `cont`) the paused instance with the given epoch. The agent emits it only if no migration
-// process of the move is alive on this host and the instance is allowed to run. The daemon must check the clock before
+// ResumeSource resumes (QMP `cont`) the paused instance with the given epoch. The agent emits it only if no migrator
+// of the move is alive on this host and the instance is allowed to run. The daemon must check the clock before
 // every attempt and give up after NotAfter, because by then the next move of the instance may have started.
 type ResumeSource struct {
 	Guest    string

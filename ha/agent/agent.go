@@ -139,7 +139,7 @@ type tries struct {
 	diskFault *replicated.DiskFault
 }
 
-// migration is the state of a migration process that this daemon runs, or ran, for a move.
+// migration is the state of a migrator that this daemon runs, or ran, for a move.
 type migration struct {
 	started   bool
 	sends     string // on the source: the guest whose memory the process sends
@@ -329,7 +329,7 @@ func (a *Agent) anyInstance(guest string) bool {
 	return false
 }
 
-// migrationAlive reports whether this daemon started a migration process for the move that has not yet exited.
+// migrationAlive reports whether this daemon started a migrator for the move that has not yet exited.
 func (a *Agent) migrationAlive(move string) bool {
 	return a.local.moves.get(move).process.alive()
 }

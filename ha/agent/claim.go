@@ -204,8 +204,8 @@ func (s *step) claimStored(e ClaimStored) {
 	}
 }
 
-// release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch. The
-// daemon never stores that permission again.
+// release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch.
+// The daemon never stores that permission again.
 func (s *step) release(guest string, epoch uint64) {
 	v := s.local.guests.edit(guest)
 	v.released = max(v.released, epoch)

@@ -105,16 +105,16 @@ type GuestStarted struct {
 	DiskFault *replicated.DiskFault
 }
 
-// IncomingReady is the response to PrepareIncoming once the destination's migration process is listening.
+// IncomingReady is the response to PrepareIncoming once the destination's migrator is listening.
 type IncomingReady struct {
 	Move      string
 	Addresses []string
 }
 
-// MoveAsksToStop reports that the source's migration process requests permission to stop the guest for the switchover.
+// MoveAsksToStop reports that the source's migrator requests permission to stop the guest for the switchover.
 type MoveAsksToStop struct{ Move string }
 
-// MoveResult reports that a migration process on this host, on either side of a move, has finished. It is also the
+// MoveResult reports that a migrator on this host, on either side of a move, has finished. It is also the
 // response to AbortMove. The daemon sends it only after the process has exited.
 type MoveResult struct {
 	Move string

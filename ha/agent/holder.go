@@ -27,9 +27,9 @@ func (Permit) Key() string { return "watchdog" }
 // Permit returns the permission to pet the watchdog that the agent emits on its next tick, unless the lease changes.
 func (a Agent) Permit() Permit { return a.watchdog.permit }
 
-// Merge returns whichever of p and next has the lease that ends later, so that a restarted daemon does not cut short the
-// lease from before the restart. If next holds no valid lease at time now, it does not postpone KillAt: such a permit
-// allows no pet, so the watchdog still expires at the time that followed from p.
+// Merge returns whichever of p and next has the lease that ends later, so that a restarted daemon does not cut short
+// the lease from before the restart. If next holds no valid lease at time now, it does not postpone KillAt: such a
+// permit allows no pet, so the watchdog still expires at the time that followed from p.
 func (p Permit) Merge(now time.Duration, next Permit) Permit {
 	if next.Until < p.Until {
 		return p

@@ -24,8 +24,8 @@ type IsolationSet struct{ Guest string }
 
 func (IsolationSet) event() {}
 
-// isolationChange tracks the SetIsolation actions of one guest. open is true while an action that sets the flag may still
-// take effect. at is the time of the last response; observations from before that time are stale.
+// isolationChange tracks the SetIsolation actions of one guest. open is true while an action that sets the flag may
+// still take effect. at is the time of the last response; observations from before that time are stale.
 type isolationChange struct {
 	open bool
 	at   time.Duration

@@ -27,7 +27,7 @@ func TestStartEndsWithTheLeaseThatTheHolderKnows(t *testing.T) {
 	}
 }
 
-// asksToStop returns the source host of a move, with a lease from 1 s. At the time at, its migration process asks for
+// asksToStop returns the source host of a move, with a lease from 1 s. At the time at, its migrator asks for
 // permission to stop the guest.
 func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timing)) *bench {
 	l := site(t)
@@ -59,7 +59,7 @@ func TestShortLeaseIsRenewedForStop(t *testing.T) {
 	}
 }
 
-// Even with a short interval between watchdog pets, the lease must cover the full time in which the migration process
+// Even with a short interval between watchdog pets, the lease must cover the full time in which the migrator
 // may act on its permission to stop the guest (AllowStop).
 func TestLeaseCoversLateStop(t *testing.T) {
 	quick := func(timing *Timing) { timing.PetInterval = 100 * time.Millisecond }

@@ -218,7 +218,7 @@ func (s *step) abortedMove(g replicated.Guest) (replicated.Move, bool) {
 }
 
 // resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the
-// cluster state names this instance as the one to run, and that no later move has started a migration process.
+// cluster state names this instance as the one to run, and that no later move has started a migrator.
 func (s *step) resumeAfterMove(g replicated.Guest, c Observed) {
 	if m, ok := s.abortedMove(g); ok && c.Status == Paused && !s.migrationAlive(m.ID) && s.mayStart(s.now) {
 		s.resume(g, m)

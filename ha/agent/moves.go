@@ -32,11 +32,11 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 	case m.Cancelled != "" && s.migrationAlive(m.ID) && !p.allowed:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
 	case m.Phase == replicated.InDoubt || s.migrationAlive(m.ID) && !p.standby || !there:
-		// Wait for the result of the migration process, or for a change of the cluster state.
+		// Wait for the result of the migrator, or for a change of the cluster state.
 	case p.ended:
 		s.sourceEnded(g, m, p)
 	case m.Inherited(s.lease.bootIndex):
-		// A previous daemon may have started a migration process. Terminate it and find out whether it handed the guest
+		// A previous daemon may have started a migrator. Terminate it and find out whether it handed the guest
 		// over.
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
 	case m.Cancelled != "":
@@ -78,13 +78,13 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	}
 }
 
-// mayMigrate reports whether the migration process of m, a move or a standby, may start to send the guest now.
+// mayMigrate reports whether the migrator of m, a move or a standby, may start to send the guest now.
 func (s *step) mayMigrate(g replicated.Guest, m replicated.Move) bool {
 	c, _ := s.observed(g.Name, g.Instance)
 	return c.Status == Running && !s.resuming(g) && !s.sends(g.Name, m.ID) && s.mayStart(s.now)
 }
 
-// sends reports whether a migration process is sending the guest, apart from the process of the move named except. A
+// sends reports whether a migrator is sending the guest, apart from the process of the move named except. A
 // hypervisor runs only one migration of a guest at a time.
 func (s *step) sends(guest, except string) bool {
 	for id, m := range s.local.moves {
@@ -173,7 +173,7 @@ func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
 }
 
 // incomingKillReason returns the reason why the destination instance of a move must be killed, or "". The instance must
-// have been observed as not running after its migration process exited, because until then that process could still
+// have been observed as not running after its migrator exited, because until then that process could still
 // resume it.
 func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.Move) string {
 	p := s.local.moves.get(m.ID).process
@@ -187,7 +187,7 @@ func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.M
 	return "the move ended before the destination instance ran" + because(p.result.Why)
 }
 
-// liveMigrations returns the IDs of the moves whose migration process has not exited, in ascending order.
+// liveMigrations returns the IDs of the moves whose migrator has not exited, in ascending order.
 func (s *step) liveMigrations() (ids []string) {
 	for id, m := range s.local.moves {
 		if m.process.alive() {
@@ -198,7 +198,7 @@ func (s *step) liveMigrations() (ids []string) {
 	return ids
 }
 
-// endStrayMigrations terminates the migration processes whose move or standby has ended in the cluster state.
+// endStrayMigrations terminates the migrators whose move or standby has ended in the cluster state.
 func (s *step) endStrayMigrations() {
 	for _, id := range s.liveMigrations() {
 		m, move := s.state.FindMove(id)
@@ -210,7 +210,7 @@ func (s *step) endStrayMigrations() {
 	}
 }
 
-// moveResult records the exit of a migration process. If this host is the source and has not handed the guest over, it
+// moveResult records the exit of a migrator. If this host is the source and has not handed the guest over, it
 // resumes the guest immediately, because the guest's blackout lasts until then.
 func (s *step) moveResult(e MoveResult) {
 	p := &s.local.moves.edit(e.Move).process
@@ -228,7 +228,7 @@ func (s *step) moveResult(e MoveResult) {
 	}
 }
 
-// moveAsksToStop records that the source's migration process asks to stop the guest. mayStop responds to it.
+// moveAsksToStop records that the source's migrator asks to stop the guest. mayStop responds to it.
 func (s *step) moveAsksToStop(e MoveAsksToStop) {
 	if !s.migrationAlive(e.Move) {
 		s.emit(AbortMove{Move: e.Move, Why: notReady})
@@ -240,7 +240,7 @@ func (s *step) moveAsksToStop(e MoveAsksToStop) {
 
 const notReady = "the move is not in the ready phase"
 
-// answerStops responds to the migration processes that are waiting for permission to stop their guests.
+// answerStops responds to the migrators that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
 	for _, id := range s.liveMigrations() {
 		if p := &s.local.moves[id].process; p.asks && s.mayStop(id, p) {
@@ -249,9 +249,9 @@ func (s *step) answerStops() {
 	}
 }
 
-// mayStop responds to a migration process that asks to stop the guest for the switchover, and reports whether it has
+// mayStop responds to a migrator that asks to stop the guest for the switchover, and reports whether it has
 // responded. The stop is allowed only if the host's lease outlasts the guest's whole blackout budget, so that the lease
-// cannot expire during the switchover. Otherwise mayStop requests a new lease, and the migration process keeps copying
+// cannot expire during the switchover. Otherwise mayStop requests a new lease, and the migrator keeps copying
 // memory meanwhile.
 func (s *step) mayStop(id string, p *migration) bool {
 	m, ok := s.state.FindMove(id)

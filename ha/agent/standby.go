@@ -14,10 +14,10 @@ import (
 //	source       ready: RunStandby, once
 //	both         the migration process has exited, or an earlier daemon has started it: EndStandby
 //
-// A host kills the instance and the migration process only once the cluster state no longer lists the standby, so that
+// A host kills the instance and the migrator only once the cluster state no longer lists the standby, so that
 // no kill is in progress when a move takes the standby over.
 
-// RunStandby starts the source's migration process for the instance with the given epoch. The process keeps the
+// RunStandby starts the source's migrator for the instance with the given epoch. The process keeps the
 // standby's memory current, and does not stop the guest before RunMove. The daemon responds with MoveResult when the
 // process has exited.
 type RunStandby struct {
@@ -84,8 +84,8 @@ type attempts struct {
 	last  time.Duration
 }
 
-// maxStandbyDelay limits the delay between two attempts. It is shorter than the limit for moves, because an attempt does
-// not interrupt the guest.
+// maxStandbyDelay limits the delay between two attempts. It is shorter than the limit for moves, because an attempt
+// does not interrupt the guest.
 const maxStandbyDelay = time.Minute
 
 // beginStandbys runs on the leader. It leaves the link to the moves that leave the guest's host.

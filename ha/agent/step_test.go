@@ -66,7 +66,7 @@ func TestStepDoesNotModifyOldAgent(t *testing.T) {
 	}
 }
 
-// A message from a migration process or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent
+// A message from a migrator or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent
 // must clip it, or the move would never finish.
 func TestMigrationMessagesAreClipped(t *testing.T) {
 	for name, why := range map[string]string{
@@ -189,7 +189,7 @@ func TestNoMoveDuringPendingResume(t *testing.T) {
 	}
 }
 
-// Once the FinishMove command is proposed, it may take effect at any time. A migration process that started after the
+// Once the FinishMove command is proposed, it may take effect at any time. A migrator that started after the
 // proposal could hand the guest over in a move that has already finished.
 func TestAbandonedMoveNeverStarts(t *testing.T) {
 	l := site(t).place("scada", "a")

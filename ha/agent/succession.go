@@ -65,8 +65,8 @@ func (s Succession) WithTiming(t Timing) Succession {
 	return s
 }
 
-// Evaluate decides whether this host should transfer its leadership now, and returns the updated Succession. term is the
-// Raft term in which this host leads, or 0 on a follower. Call it at least once per Timing.PetInterval.
+// Evaluate decides whether this host should transfer its leadership now, and returns the updated Succession. term is
+// the Raft term in which this host leads, or 0 on a follower. Call it at least once per Timing.PetInterval.
 func (s Succession) Evaluate(now time.Duration, term uint64, others map[string]Neighbour) (Succession, Handover) {
 	if term == 0 || term != s.term {
 		s.term, s.since, s.lastSeen, s.bestAt = term, now, now, now

@@ -93,7 +93,7 @@ func (t Timing) ExplainFailoverDelay() string {
 		t.drift().Round(time.Millisecond), t.DriftPPM)
 }
 
-// StopWithin is how long after AllowStop the source's migration process may still stop the guest. The lease must last
+// StopWithin is how long after AllowStop the source's migrator may still stop the guest. The lease must last
 // for this time plus the guest's whole blackout budget.
 const StopWithin = 500 * time.Millisecond
 

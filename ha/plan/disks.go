@@ -23,8 +23,8 @@ func (g *Guest) mirrorsTo(host string) bool {
 	return g.DiskHost == host || g.ReplicaHost == host || g.Unproved && g.StaleReplicaHost == host
 }
 
-// replicaDiffers reports whether a move would continue the guest on a replica that differs from its disks. If the guest's
-// host is failing, its own image is more likely to be the damaged one.
+// replicaDiffers reports whether a move would continue the guest on a replica that differs from its disks. If the
+// guest's host is failing, its own image is more likely to be the damaged one.
 func (p pair) replicaDiffers() bool {
 	from := p.places[p.g.Owner]
 	return p.g.ReplicaDiffers && p.g.StaleReplicaHost == p.h.Name && from != nil && from.Health.State != Failing

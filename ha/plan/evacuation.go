@@ -10,7 +10,7 @@ import (
 const (
 	// takeOverTime covers the leader's decision, the Raft commits and the checks before a move takes a standby over.
 	takeOverTime = 200 * time.Millisecond
-	// startTime covers the start of the destination's hypervisor and of the migration processes.
+	// startTime covers the start of the destination's hypervisor and of the migrators.
 	startTime = time.Second
 )
 

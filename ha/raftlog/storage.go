@@ -134,8 +134,8 @@ func (l *Log) superviseDisk() {
 }
 
 // fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with an instance that keeps its
-// log in memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is tested
-// again later.
+// log in memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is
+// tested again later.
 func (l *Log) fallBackToMemory(r *replica, cause error) {
 	l.reportDiskFailure(cause)
 	next, err := l.openInMemory()

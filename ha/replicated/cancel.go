@@ -67,7 +67,7 @@ func (s *State) cancelMove(m Move, reason string, by Requester) {
 	s.Moves[m.Guest] = m
 	s.note(by, m.event(EventMoveCancelled, fmt.Sprintf("move %s: %s", m.ID, m.Cancelled)))
 	if _, there := s.Guests[m.Guest].MayRun[m.From]; there && m.Phase == Preparing {
-		s.endMove(m, plan.Refused, m.Cancelled, false, by) // the source's migration process has not started yet
+		s.endMove(m, plan.Refused, m.Cancelled, false, by) // the source's migrator has not started yet
 	}
 }
 

@@ -158,7 +158,8 @@ func (g Guest) MayOverwrite(host, path string, image Image) Treatment {
 // MayHaveArrived reports whether a move of the guest is in progress whose destination instance on host may have run
 // without the knowledge of the host's daemon: the instance has ended, or an earlier daemon has created it. The host's
 // images may then have the newest writes, and the source may still report that the move succeeded. The host must accept
-// no replica until the move has ended. bootIndex is the State.Index of the daemon's first lease, or 0 before that lease.
+// no replica until the move has ended. bootIndex is the State.Index of the daemon's first lease, or 0 before that
+// lease.
 func (s State) MayHaveArrived(guest, host string, bootIndex uint64) bool {
 	m, moving := s.Moves[guest]
 	_, there := s.Guests[guest].MayRun[host]

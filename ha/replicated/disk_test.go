@@ -117,7 +117,8 @@ func TestImagesAreIdentifiedByIDAndGeneration(t *testing.T) {
 func TestRefusedImageLeavesTheGuestToItsReplica(t *testing.T) {
 	old := &DiskFault{Path: diskPath, Kind: ImageOld}
 	l := replicated(t).synced().gone("a").place("scada", "a").stops(old)
-	if r := l.assigns("a"); !strings.Contains(r.Text, "is outdated") || !strings.Contains(r.Text, "restore scada disks:a") {
+	if r := l.assigns("a"); !strings.Contains(r.Text, "is outdated") ||
+		!strings.Contains(r.Text, "restore scada disks:a") {
 		t.Errorf("Assign to the host with the old image = %+v; want a refusal with the reason and the remedy", r)
 	}
 	if r := l.assigns("b"); !r.OK() {

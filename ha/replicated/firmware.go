@@ -111,8 +111,8 @@ func (s State) EvaluateFirmware(guest string, m FirmwareStamp) FirmwareVerdict {
 	return FirmwareSuperseded
 }
 
-// NextFirmware returns the version that the files with the stamp m get when the instance with the given epoch may change
-// them, or has changed them. It is newer than both m and the saved version.
+// NextFirmware returns the version that the files with the stamp m get when the instance with the given epoch may
+// change them, or has changed them. It is newer than both m and the saved version.
 func (s State) NextFirmware(guest string, epoch uint64, m FirmwareStamp) FirmwareVersion {
 	saved := s.Guests[guest].Firmware
 	return FirmwareVersion{saved.Birth, s.Site.ID, epoch, max(saved.Generation, m.Generation) + 1}

@@ -149,8 +149,8 @@ func (s *State) mayMoveToReplica(g Guest, to string, force bool, by Requester) *
 	return nil
 }
 
-// FailsOverToReplica reports whether the guest would fail over by itself with a proved replica. Only then is the replica
-// worth a long wait of the guest's writes.
+// FailsOverToReplica reports whether the guest would fail over by itself with a proved replica. Only then is the
+// replica worth a long wait of the guest's writes.
 func (s State) FailsOverToReplica(g Guest) bool {
 	g.Replica.InSync = true
 	policy, _ := s.FailoverOf(g)

@@ -19,8 +19,8 @@ type RevokeCertificate struct {
 	RetiredAtMs int64 `json:"retired_at_ms,omitempty"`
 }
 
-// RegisterCertificate adds a certificate to Host.Certificates. Only the leader proposes it, for a certificate that it has
-// verified itself, so that a host can neither hide its own certificate nor name another.
+// RegisterCertificate adds a certificate to Host.Certificates. Only the leader proposes it, for a certificate that it
+// has verified itself, so that a host can neither hide its own certificate nor name another.
 type RegisterCertificate struct {
 	Host   string `json:"host"`
 	Serial string `json:"serial"`

@@ -56,7 +56,8 @@ func TestAStandbyBlocksNoCommand(t *testing.T) {
 		"restart": {func(l *log) {
 			l.do(operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerRestart}})
 		}, "restarted"},
-		"edit":                     {func(l *log) { l.changeSpec("scada", func(s *GuestSpec) { s.BudgetMs++ }) }, "definition"},
+		"edit": {func(l *log) { l.changeSpec("scada", func(s *GuestSpec) { s.BudgetMs++ }) },
+			"definition"},
 		"move to a third server":   {func(l *log) { l.do(operator, l.nextMove("scada", "c")) }, "being moved"},
 		"drain of its host":        {func(l *log) { l.maintain("b") }, "out of service"},
 		"loss of the guest's host": {func(l *log) { l.gone("a") }, "stopped"},

@@ -146,12 +146,12 @@ type Stats struct {
 	ReplicasUsed, DisksAdopted             int // accepted commands that give up data
 }
 
-// maxNeedlessStops is the limit of Stats.NeedlessStops for each needed stop. Most needless stops are forced: the site had
-// no quorum, or the host came back between the end of its grace period and the end of the failover delay.
+// maxNeedlessStops is the limit of Stats.NeedlessStops for each needed stop. Most needless stops are forced: the site
+// had no quorum, or the host came back between the end of its grace period and the end of the failover delay.
 const maxNeedlessStops = 6
 
-// CheckStops returns an error if healthy guests were stopped without need too often. It allows three standard deviations
-// for chance, which matters in a small batch.
+// CheckStops returns an error if healthy guests were stopped without need too often. It allows three standard
+// deviations for chance, which matters in a small batch.
 func (s Stats) CheckStops() error {
 	needed := float64(s.NeededStops + 1)
 	// A fault stops about two guests at once, which doubles the variance.

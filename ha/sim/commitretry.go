@@ -9,15 +9,15 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// This file models how appliance/daemon/guests/moves and migrate/supervise resend COMMIT, the message with which a move's
-// source hands the guest over. The source never resumes the guest on its own after that, so the message can be repeated
-// safely. If the destination's confirmation (RUNNING) does not arrive, the source's daemon notifies the destination's
-// daemon, which terminates its migration process and resumes the instance itself.
+// This file models how appliance/daemon/guests/moves and migrate/supervise resend COMMIT, the message with which a
+// move's source hands the guest over. The source never resumes the guest on its own after that, so the message can be
+// repeated safely. If the destination's confirmation (RUNNING) does not arrive, the source's daemon notifies the
+// destination's daemon, which terminates its migrator and resumes the instance itself.
 
 const (
 	retryWait  = time.Second     // timeout for the response of the destination's daemon
 	answerWait = 2 * time.Second // timeout for the destination's decision
-	// how long the source's COMMIT message is still accepted after a migration process that received all memory has
+	// how long the source's COMMIT message is still accepted after a migrator that received all memory has
 	// exited
 	commitWait = 250 * time.Millisecond
 	// usual time from the source's COMMIT message to the destination's RUNNING message
@@ -29,9 +29,9 @@ const (
 // arrival is the state of an incoming guest on the destination's daemon.
 type arrival struct {
 	loaded    bool // the instance has all of its memory
-	committed bool // the source's COMMIT message has arrived, through the migration process or the daemon
+	committed bool // the source's COMMIT message has arrived, through the migrator or the daemon
 	ran       bool
-	closed    bool // the migration process exited before the COMMIT message, so a later one is ignored
+	closed    bool // the migrator exited before the COMMIT message, so a later one is ignored
 	decided   bool
 	onDecided []func()
 	onCommit  []func()
@@ -52,7 +52,7 @@ func runAll(list *[]func()) {
 	}
 }
 
-// progress delivers a progress line from the destination's migration process to its daemon. The line is lost if the
+// progress delivers a progress line from the destination's migrator to its daemon. The line is lost if the
 // process exits before the daemon reads it.
 func (d *daemon) progress(g *migration, p phase) {
 	a := d.arrivals[g.move.ID]
@@ -72,7 +72,7 @@ func (d *daemon) progress(g *migration, p phase) {
 	})
 }
 
-// decide determines, after the destination's migration process has exited, whether the guest runs there. It resumes the
+// decide determines, after the destination's migrator has exited, whether the guest runs there. It resumes the
 // guest if the source has handed it over (the COMMIT message has arrived).
 func (d *daemon) decide(g *migration, moved bool, then func(runs bool)) {
 	a := d.arrivals[g.move.ID]
@@ -107,7 +107,7 @@ func (d *daemon) decide(g *migration, moved bool, then func(runs bool)) {
 	d.after(commitWait, run)
 }
 
-// runIncoming resumes the destination instance of a move after its migration process has exited.
+// runIncoming resumes the destination instance of a move after its migrator has exited.
 func (d *daemon) runIncoming(g *migration, end func(bool)) {
 	if d.agent.Summary(d.h.clock()).LeaseLeft <= 0 {
 		end(false)

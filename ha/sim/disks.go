@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// This file models the images of local disks and their marks (appliance/storage/diskmark). A guest has at most one local
-// disk. mirror.go models replication, and checkdisks.go has the checker.
+// This file models the images of local disks and their marks (appliance/storage/diskmark). A guest has at most one
+// local disk. mirror.go models replication, and checkdisks.go has the checker.
 
 // content is the data of an image: the newest write, and the writes before it. It is never modified, except for
 // acknowledged.

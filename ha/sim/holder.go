@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/agent"
 )
 
-// holder simulates the process that pets the watchdog (appliance/daemon/cluster/holder). It does not model the pet that Linux
-// adds when the last user of the device exits; see "The watchdog holder" in docs/explanation/failover.md.
+// holder simulates the process that pets the watchdog (appliance/daemon/cluster/holder). It does not model the pet that
+// Linux adds when the last user of the device exits; see "The watchdog holder" in docs/explanation/failover.md.
 type holder struct {
 	h      *host
 	state  agent.Holder
@@ -117,7 +117,8 @@ func (k *holder) scan() {
 	})
 }
 
-// holderClient is the daemon's connection to the process that holds the watchdog. It models appliance/daemon/cluster/fencing.
+// holderClient is the daemon's connection to the process that holds the watchdog. It models
+// appliance/daemon/cluster/fencing.
 type holderClient struct {
 	newest agent.Permit // the agent's last permit
 	// the lease status last sent to the watchdog holder process; a replacement process inherits it

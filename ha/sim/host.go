@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// host simulates a machine with its guest processes, migration processes and watchdog.
+// host simulates a machine with its guest processes, migrators and watchdog.
 type host struct {
 	w    *World
 	name string
@@ -146,7 +146,7 @@ func (h *host) startDaemon() {
 	h.d.begin()
 }
 
-// endDaemon terminates the daemon. Guests and migration processes survive, and the latter see their standard input
+// endDaemon terminates the daemon. Guests and migrators survive, and the latter see their standard input
 // close.
 func (h *host) endDaemon() {
 	if h.d == nil {

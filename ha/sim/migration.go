@@ -14,7 +14,7 @@ const (
 	destination = "destination"
 )
 
-// phase is the progress of a migration process. The phases follow the sequence in migrate/migratorapi.
+// phase is the progress of a migrator. The phases follow the sequence in migrate/migratorapi.
 type phase string
 
 const (
@@ -41,16 +41,16 @@ const (
 	margin      = 20 * time.Millisecond
 )
 
-// migration simulates one migration process. It lives until it finishes, is killed, or its host is powered off. It may
+// migration simulates one migrator. It lives until it finishes, is killed, or its host is powered off. It may
 // outlive the daemon that started it.
 type migration struct {
 	h     *host
-	d     *daemon // the daemon that supervises this migration process
+	d     *daemon // the daemon that supervises this migrator
 	move  replicated.Move
 	role  string
 	epoch uint64 // epoch of the instance on this side of the move
 	phase phase
-	dieAt phase // phase in which an injected fault kills this migration process; "" for none
+	dieAt phase // phase in which an injected fault kills this migrator; "" for none
 	alive bool
 
 	standby  bool // on the source: the process keeps a standby current, and does not ask to stop the guest
@@ -60,7 +60,7 @@ type migration struct {
 	deadline time.Duration
 }
 
-// later calls do after d, unless the migration process has exited by then. If the host's CPUs are halted, it waits
+// later calls do after d, unless the migrator has exited by then. If the host's CPUs are halted, it waits
 // until they run again.
 func (g *migration) later(d time.Duration, do func()) {
 	g.h.w.after(d, func() {
@@ -74,7 +74,7 @@ func (g *migration) later(d time.Duration, do func()) {
 	})
 }
 
-// enter records a new phase and reports whether the migration process is still alive.
+// enter records a new phase and reports whether the migrator is still alive.
 func (g *migration) enter(p phase) bool {
 	g.phase = p
 	g.h.w.logf(g.h.name, "%s process of %s: %s", g.role, g.move.ID, p)
@@ -89,7 +89,7 @@ func (g *migration) enter(p phase) bool {
 	return true
 }
 
-// vanish terminates the migration process abruptly, as SIGKILL or a power loss does.
+// vanish terminates the migrator abruptly, as SIGKILL or a power loss does.
 func (g *migration) vanish() {
 	if g.alive {
 		g.h.w.logf(g.h.name, "%s process of %s is killed in %s", g.role, g.move.ID, g.phase)
@@ -149,7 +149,7 @@ func (g *migration) begin() {
 	}
 }
 
-// abort simulates an abort request on the migration process's standard input, or the closing of that input. It has no
+// abort simulates an abort request on the migrator's standard input, or the closing of that input. It has no
 // effect once the guest has been handed over to the destination.
 func (g *migration) abort(why string) {
 	switch {
@@ -196,7 +196,7 @@ func (g *migration) giveUp(o plan.Outcome, why string) {
 	})
 }
 
-// listen starts the migration process on the destination.
+// listen starts the migrator on the destination.
 func (g *migration) listen() {
 	if !g.enter(connecting) {
 		return
@@ -216,7 +216,7 @@ func (g *migration) listen() {
 	})
 }
 
-// connect starts the migration process on the source.
+// connect starts the migrator on the source.
 func (g *migration) connect() {
 	w := g.h.w
 	if !g.enter(connecting) {

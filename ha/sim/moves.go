@@ -11,7 +11,7 @@ import (
 
 // moves holds a daemon's state of the moves in progress. It models appliance/daemon/guests/moves.
 type moves struct {
-	gates    map[string]*migration // by move ID: the migration processes that this daemon started
+	gates    map[string]*migration // by move ID: the migrators that this daemon started
 	ended    map[*migration]bool
 	arrivals map[string]*arrival // at the destination
 	retries  map[string]*retry   // at the source
@@ -79,7 +79,7 @@ func (d *daemon) runMigration(m replicated.Move, role string, epoch uint64) *mig
 	return g
 }
 
-// migrationEnded models the real daemon. After the migration process has exited, it checks the flag
+// migrationEnded models the real daemon. After the migrator has exited, it checks the flag
 // file that shows whether the guest was handed over. It delivers a list of the host's processes to the agent before the
 // MoveResult.
 func (d *daemon) migrationEnded(g *migration, r agent.MoveResult) {
@@ -108,7 +108,7 @@ func (d *daemon) migrationEnded(g *migration, r agent.MoveResult) {
 	}
 }
 
-// abort terminates this host's migration process for the move. Only then does it check the commit file that shows
+// abort terminates this host's migrator for the move. Only then does it check the commit file that shows
 // whether the guest was handed over.
 func (d *daemon) abort(a agent.AbortMove, end func()) {
 	if g := d.gates[a.Move]; g != nil {

@@ -22,8 +22,8 @@ func changesWhileIsolated(w *World, h *host) {
 	})
 }
 
-// exemptionEnds checks that a daemon does not make a guest depend on a lease that its host has lost. It would have to kill
-// the guest, although no other host may start it yet.
+// exemptionEnds checks that a daemon does not make a guest depend on a lease that its host has lost. It would have to
+// kill the guest, although no other host may start it yet.
 func (c *checker) exemptionEnds(d *daemon, a agent.SetIsolation) {
 	g := d.agent.State().Guests[a.Guest]
 	if !a.Run && g.OutlivesWaiting() && c.w.now > c.lease[d.h.machine]+rounding {

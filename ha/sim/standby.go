@@ -13,7 +13,7 @@ import (
 // This file models standbys. The general checkers cover their safety: an instance may run only on a host that
 // Guest.MayRun has listed for its epoch.
 
-// standbyPoll is the interval at which a migration process that keeps a standby notices a fault.
+// standbyPoll is the interval at which a migrator that keeps a standby notices a fault.
 const standbyPoll = 700 * time.Millisecond
 
 // chooseStandbys gives each guest of a run with Options.Standby a policy, and lets an operator prepare drains.
@@ -37,7 +37,7 @@ func (w *World) chooseStandbys() {
 	}
 }
 
-// keepWarm is the source's migration process between the first copy and the move.
+// keepWarm is the source's migrator between the first copy and the move.
 func (g *migration) keepWarm() {
 	g.later(standbyPoll, func() {
 		switch p := g.instance(); {
@@ -52,7 +52,7 @@ func (g *migration) keepWarm() {
 	})
 }
 
-// takeOver makes the migration process of a standby move the guest.
+// takeOver makes the migrator of a standby move the guest.
 func (d *daemon) takeOver(m replicated.Move) {
 	g := d.gates[m.ID]
 	if g == nil {

@@ -20,8 +20,8 @@ var (
 	services = data.NewBits(85, 0, 1, 2, 4, 5, 6, 12, 79, 83, 84)
 )
 
-// Initiate answers an initiate request (ISO 9506-2, 8.2). It returns the response and the agreed size of a PDU in bytes.
-// If that size is 0, the answer is an initiate error.
+// Initiate answers an initiate request (ISO 9506-2, 8.2). It returns the response and the agreed size of a PDU in
+// bytes. If that size is 0, the answer is an initiate error.
 func Initiate(request []byte) (answer []byte, maxPDU int) {
 	const tagSize, tagCalling, tagCalled, tagNesting, tagDetail = 0x80, 0x81, 0x82, 0x83, 0xa4
 	const tagVersion, tagParameters, tagServices = 0x80, 0x81, 0x82

@@ -52,7 +52,8 @@ var (
 	unknownEncoding = ber.Wrap(tagSequence, []byte{0x80, 1, 2, 0x82, 1, 2})
 )
 
-// negotiate stores the identifiers of the contexts for ACSE and MMS in a. It returns a result for each proposed context.
+// negotiate stores the identifiers of the contexts for ACSE and MMS in a. It returns a result for each proposed
+// context.
 func (a *Association) negotiate(contexts ber.Element) (results []byte, err error) {
 	var haveACSE, haveMMS bool
 	for n, r := 0, contexts.Sub(); r.More(); n++ {

@@ -106,7 +106,7 @@ func (c Conn) WriteAtOnce(b []byte) error {
 }
 
 // Shrink lowers the limit on unsent data in the kernel, shortly before the guest is stopped. Pages then wait in the
-// migration process instead, where they can still be replaced by newer contents.
+// migrator instead, where they can still be replaced by newer contents.
 func (c Conn) Shrink() error { return setNotSent(c.raw, notSentFinal) }
 
 // Client returns the source's side of a connection. The peer's certificate must be valid for peerName.

@@ -1,4 +1,4 @@
-// Package link is the network transport between the migration processes on the source and the destination of a move. It
+// Package link is the network transport between the migrators on the source and the destination of a move. It
 // sends frames over parallel mutual-TLS connections.
 //
 // Every frame is an 8-byte header and a body:

@@ -1,9 +1,9 @@
-// Package listener accepts TCP connections on ports that strangers can reach. The Raft port, the API, the destination of
-// a move and the relay all use it.
+// Package listener accepts TCP connections on ports that strangers can reach. The Raft port, the API, the destination
+// of a move and the relay all use it.
 //
 // A connection waits until its peer has authenticated. The number of waiting connections is limited, for each source
-// address and in all. A newcomer is never turned away: it evicts the longest waiter of the busiest source in the busiest
-// network. A real peer authenticates within a few round trips, so idle or slow connections cannot lock it out.
+// address and in all. A newcomer is never turned away: it evicts the longest waiter of the busiest source in the
+// busiest network. A real peer authenticates within a few round trips, so idle or slow connections cannot lock it out.
 package listener
 
 import (

@@ -142,7 +142,8 @@ func (r *RAM) Read(offset uint64, page []byte) error {
 // zeros is a zero page.
 var zeros [stream.PageSize]byte
 
-// OrNil returns nil if the page is zero, which is how the other functions expect a zero page. Otherwise it returns page.
+// OrNil returns nil if the page is zero, which is how the other functions expect a zero page. Otherwise it returns
+// page.
 func OrNil(page []byte) []byte {
 	if bytes.Equal(page, zeros[:]) {
 		return nil

@@ -19,7 +19,8 @@ type seed struct {
 	owner int // pidfd of the QEMU that has the memory
 }
 
-// orphaned reports whether the seed's QEMU has exited. Before that, the file is the memory of a guest that may be running.
+// orphaned reports whether the seed's QEMU has exited. Before that, the file is the memory of a guest that may be
+// running.
 func (s *seed) orphaned() bool {
 	poll := []unix.PollFd{{Fd: int32(s.owner), Events: unix.POLLIN}}
 	n, err := unix.Poll(poll, 0)

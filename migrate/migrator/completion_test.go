@@ -12,7 +12,7 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// If the destination's migration process dies after it has loaded the guest, the daemon can start the guest with
+// If the destination's migrator dies after it has loaded the guest, the daemon can start the guest with
 // RunLoaded once it knows that the source has committed.
 func TestRunLoadedStartsGuest(t *testing.T) {
 	b := newBench(t)

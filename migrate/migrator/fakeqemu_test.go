@@ -377,7 +377,7 @@ func (q *fakeQEMU) loaded() {
 	}
 }
 
-// readShared copies the pages that the migration process wrote to the guest's memory file into q.memory.
+// readShared copies the pages that the migrator wrote to the guest's memory file into q.memory.
 func (q *fakeQEMU) readShared() {
 	if q.shared == nil {
 		return
@@ -415,7 +415,7 @@ func (q *fakeQEMU) load(pipe *os.File) {
 				q.readShared()
 				q.loaded()
 				q.ended("completed")
-				// Ignore errors, because the migration process may have closed its end already.
+				// Ignore errors, because the migrator may have closed its end already.
 				_ = stream.WriteReturn(pipe, stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)})
 				_, _ = io.Copy(io.Discard, pipe)
 				return

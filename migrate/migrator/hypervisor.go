@@ -28,7 +28,7 @@ func destinationOf(c migratorapi.DestinationConfig) move.Destination {
 	return qemu.NewDestination(c.QMP)
 }
 
-// xenPipe runs the helper process that keeps the pipes of Xen's `xl migrate` open even if the migration process dies.
+// xenPipe runs the helper process that keeps the pipes of Xen's `xl migrate` open even if the migrator dies.
 // Those pipes are the helper's standard input and output.
 func xenPipe(in io.Reader, out io.Writer) int {
 	signal.Ignore(syscall.SIGPIPE)

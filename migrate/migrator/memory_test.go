@@ -22,7 +22,7 @@ func liveBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// The tables of both migration processes take at most 2.5 % of the guest's RAM, even if every page is queued. The rest
+// The tables of both migrators take at most 2.5 % of the guest's RAM, even if every page is queued. The rest
 // of the promised 3 % is for buffers and garbage, which do not grow with the guest.
 func TestBytesPerPage(t *testing.T) {
 	const ram, pages = 4 << 30, 4 << 30 / stream.PageSize

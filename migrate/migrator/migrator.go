@@ -25,12 +25,12 @@ import (
 // maxLine is the maximum length of a line on standard input, in bytes.
 const maxLine = 1 << 20
 
-// Main runs the migration process in the role "source" or "destination" and returns its exit status, which is 0 if the
+// Main runs the migrator in the role "source" or "destination" and returns its exit status, which is 0 if the
 // guest was moved.
 //
 // The first line of in is the configuration; a source may get a migratorapi.Prestart before it. Each further line is a
-// migratorapi.Command. Each line of out is a migratorapi.Event, and the last one contains the Result. The end of in means
-// that the supervising daemon has exited, and aborts a move that is not committed yet.
+// migratorapi.Command. Each line of out is a migratorapi.Event, and the last one contains the Result. The end of in
+// means that the supervising daemon has exited, and aborts a move that is not committed yet.
 //
 // The role xen-pipe is started by xl, and in and out are then xl's pipes (see package xen).
 func Main(role string, in io.Reader, out io.Writer) int {
@@ -60,7 +60,9 @@ func Main(role string, in io.Reader, out io.Writer) int {
 }
 
 // run decodes the configuration and runs the source or destination side of the move.
-func (p *process) run(ctx context.Context, role string, config []byte, scanner *memory.Scanner) (migratorapi.Result, error) {
+func (p *process) run(
+	ctx context.Context, role string, config []byte, scanner *memory.Scanner,
+) (migratorapi.Result, error) {
 	daemon := move.Daemon{Report: p.report, Disks: p.askDisks, Runs: p.runs, Move: p.move, GoOn: p.on}
 	switch role {
 	case "source":
@@ -114,7 +116,7 @@ func decode(line []byte, into any) error {
 // Reporting must never block, because the guest may be stopped at that moment.
 const lineBacklog = 1024
 
-// lastLineTimeout is how long the migration process waits for the daemon to read the move's result.
+// lastLineTimeout is how long the migrator waits for the daemon to read the move's result.
 const lastLineTimeout = 5 * time.Second
 
 type process struct {

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// sourceProcess starts the source's migration process as a child process, as the daemon does.
+// sourceProcess starts the source's migrator as a child process, as the daemon does.
 func (b *bench) sourceProcess() (cmd *exec.Cmd, stdin io.WriteCloser, lines *bufio.Scanner, stdout io.Closer) {
 	b.t.Helper()
 	cmd = exec.Command("/proc/self/exe", "migrator", "source")
@@ -83,7 +83,7 @@ func drainingProcess(t *testing.T) (b *bench, stdin io.WriteCloser, lines *bufio
 	return b, stdin, lines, stdout
 }
 
-// Killing the daemon closes the migration process's standard input and output. The process must still resume the
+// Killing the daemon closes the migrator's standard input and output. The process must still resume the
 // stopped guest, even though it cannot report that.
 func TestRollbackWhenDaemonIsKilled(t *testing.T) {
 	b, stdin, _, stdout := drainingProcess(t)

@@ -415,7 +415,7 @@ func TestRollbackRetriesCont(t *testing.T) {
 	b.guest("src")
 }
 
-// If the migration process stops reading the stream, QEMU blocks in a write while it holds its global lock, and accepts
+// If the migrator stops reading the stream, QEMU blocks in a write while it holds its global lock, and accepts
 // no command. The rollback must therefore close the stream before it resumes the guest.
 func TestRollbackUnblocksQEMU(t *testing.T) {
 	b := newBench(t)

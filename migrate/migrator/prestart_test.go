@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// The daemon starts the source's migration process before the destination listens, and first sends it only a Prestart
+// The daemon starts the source's migrator before the destination listens, and first sends it only a Prestart
 // message. The process must accept the configuration that follows.
 func TestConfigFollowsPrestart(t *testing.T) {
 	memorytest.Shared(t, stream.PageSize)

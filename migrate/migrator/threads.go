@@ -19,7 +19,7 @@ func threads() (list []string) {
 	return list
 }
 
-// dom0Nice is the nice value of the migration process in Xen's dom0, and of the xl tool that it starts. Dom0 has only
+// dom0Nice is the nice value of the migrator in Xen's dom0, and of the xl tool that it starts. Dom0 has only
 // some of the CPUs, and a move keeps all of them busy for a minute. The daemon must take precedence, because it renews
 // the leases and pets the watchdog.
 const dom0Nice = 10

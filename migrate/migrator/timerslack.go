@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// timerSlack is how late Linux may fire the timers of the migration process's threads. A large value saves CPU time.
+// timerSlack is how late Linux may fire the timers of the migrator's threads. A large value saves CPU time.
 // While there is work, the Go runtime's sysmon thread sleeps for 20 µs at a time, and by default Linux wakes it about
 // 50 µs late. That makes 14,000 wakeups per second, each with an interrupt and two context switches. On two cores of a
 // virtual machine, they took a fifth of the CPU time of an idle guest's move. With this slack, there are 1,000 wakeups

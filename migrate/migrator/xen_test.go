@@ -65,7 +65,7 @@ func TestXenLateYieldRollsBack(t *testing.T) {
 	x.runs(t, "source")
 }
 
-// If the source's migration process dies before it commits the move, the guest keeps running at the source.
+// If the source's migrator dies before it commits the move, the guest keeps running at the source.
 func TestXenSourceMigratorDies(t *testing.T) {
 	for _, phase := range []migratorapi.Phase{migratorapi.Streaming, migratorapi.Stopped, migratorapi.AtReady} {
 		b, x := newXenBench(t)
@@ -99,7 +99,7 @@ func TestXenWaitsForDaemonAfterCommit(t *testing.T) {
 	}
 }
 
-// If the destination's migration process dies, the xl tool there destroys the received guest if it has not been started
+// If the destination's migrator dies, the xl tool there destroys the received guest if it has not been started
 // yet, and leaves it alone if it is running.
 func TestXenDestinationMigratorDies(t *testing.T) {
 	for _, c := range []struct {
@@ -136,7 +136,7 @@ func TestXenDestinationMigratorDies(t *testing.T) {
 	}
 }
 
-// destinationProcess starts the destination's migration process as a child process, as the daemon does.
+// destinationProcess starts the destination's migrator as a child process, as the daemon does.
 func (b *bench) destinationProcess() (*os.Process, *bufio.Scanner) {
 	b.t.Helper()
 	cmd := exec.Command("/proc/self/exe", "migrator", "destination")

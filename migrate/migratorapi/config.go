@@ -20,7 +20,7 @@ const (
 	MaxConnections = 16
 )
 
-// SourceConfig configures the migration process on the source host. A tuning field that is zero gets the default given
+// SourceConfig configures the migrator on the source host. A tuning field that is zero gets the default given
 // in its comment.
 type SourceConfig struct {
 	Move      string     `json:"move"`
@@ -31,10 +31,10 @@ type SourceConfig struct {
 	Policy    string     `json:"policy"`
 	TLS       link.Files `json:"tls"`
 	Peer      string     `json:"peer"`      // name in the destination's certificate
-	Addresses []string   `json:"addresses"` // where the destination's migration process listens, on each LAN
+	Addresses []string   `json:"addresses"` // where the destination's migrator listens, on each LAN
 	// LANs[i] describes the LAN of Addresses[i]. An address without an entry has no rate limit.
 	LANs []bandwidth.LAN `json:"lans,omitempty"`
-	// ShareDir is the directory through which the host's migration processes divide the LANs. If it is "", other moves
+	// ShareDir is the directory through which the host's migrators divide the LANs. If it is "", other moves
 	// count as other traffic.
 	ShareDir string `json:"share_dir,omitempty"`
 
@@ -64,30 +64,30 @@ type SourceConfig struct {
 	// DeltaCacheMiB is the size of the cache of sent pages at each end, which allows sending only a page's changes.
 	// 0 means half of the guest's RAM, and -1 disables the cache. A small cache only costs bandwidth.
 	DeltaCacheMiB int `json:"delta_cache_mib"`
-	// RAMBytes is the largest guest RAM that is accepted; the default is 64 GiB. It thereby limits the migration
-	// process's own memory, which is about 2 % of the guest's RAM plus HeldMiB.
+	// RAMBytes is the largest guest RAM that is accepted; the default is 64 GiB. It thereby limits the migrator's own
+	// memory, which is about 2 % of the guest's RAM plus HeldMiB.
 	RAMBytes uint64 `json:"ram_bytes"`
 	// LocalDisks is the number of the guest's local disks. If it is not 0, the daemon must keep their replica on the
 	// destination in sync, and answer the event AskingDisks.
 	LocalDisks int `json:"local_disks,omitempty"`
-	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the migration process waits for
+	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the migrator waits for
 	// pending writes to these disks before it commits the move. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
 	// Flash is set if the guest has UEFI variables.
 	Flash Flash `json:"flash,omitzero"`
 
-	// Standby makes the migration process keep the destination's copy of the memory up to date until it receives the
+	// Standby makes the migrator keep the destination's copy of the memory up to date until it receives the
 	// command "move". Until then it has no time limit, and it never stops the guest or asks to stop it. Policy is
 	// ignored; see policy.ForStandby.
 	Standby bool `json:"standby,omitempty"`
 
-	// PauseAt lets a test hold the move in one phase. After reporting that phase, the migration process waits until it
+	// PauseAt lets a test hold the move in one phase. After reporting that phase, the migrator waits until it
 	// receives the command "on", the deadline passes, the move is aborted or the process is killed.
 	PauseAt Phase `json:"pause_at,omitempty"`
-	// AskToStop makes the migration process wait for the daemon's command "go" before it stops the guest.
+	// AskToStop makes the migrator wait for the daemon's command "go" before it stops the guest.
 	AskToStop bool `json:"ask_to_stop"`
 	// CommitAgain is true if the daemon itself sends the COMMIT message again when the destination does not confirm it.
-	// The migration process then waits until the daemon either reports with the command "runs" that the guest runs at
+	// The migrator then waits until the daemon either reports with the command "runs" that the guest runs at
 	// the destination, or kills the process (migrate/DESIGN.md, "COMMIT is sent twice").
 	CommitAgain bool `json:"commit_again"`
 }
@@ -132,7 +132,7 @@ func (c *SourceConfig) Defaults() error {
 	return nil
 }
 
-// DestinationConfig configures the migration process on the destination host. The destination's QEMU must have been
+// DestinationConfig configures the migrator on the destination host. The destination's QEMU must have been
 // started with -S -incoming defer.
 type DestinationConfig struct {
 	Move   string `json:"move"`
@@ -156,7 +156,7 @@ type DestinationConfig struct {
 	// disables the cache.
 	DeltaCacheMiB int   `json:"delta_cache_mib"`
 	PauseAt       Phase `json:"pause_at,omitempty"`
-	// SeedFD is an inherited file descriptor with an earlier copy of the guest's memory, or 0. The migration process
+	// SeedFD is an inherited file descriptor with an earlier copy of the guest's memory, or 0. The migrator
 	// empties that file. The source sends only the pages that differ from it.
 	SeedFD int `json:"seed_fd,omitempty"`
 	// Standby is true if the source begins as a standby. TimeoutS then counts from the source's command "move".
@@ -173,7 +173,7 @@ func (c *DestinationConfig) Defaults() {
 	}
 }
 
-// Prestart is an optional message that the daemon sends to the source's migration process before its configuration,
+// Prestart is an optional message that the daemon sends to the source's migrator before its configuration,
 // while the destination is not listening yet. The process uses the time to find the pages that the guest keeps writing.
 // Until it gets its configuration, it does nothing else and can safely be killed.
 type Prestart struct {

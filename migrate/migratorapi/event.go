@@ -23,7 +23,7 @@ const (
 // answers with the command "disks", whose Reason is empty if it succeeded. The move's phase does not change.
 const AskingDisks Phase = "disks"
 
-// Event is a progress report from the migration process to its daemon. AtMs is the time since the move began.
+// Event is a progress report from the migrator to its daemon. AtMs is the time since the move began.
 type Event struct {
 	Phase           Phase    `json:"phase"`
 	AtMs            float64  `json:"at_ms"`
@@ -47,7 +47,7 @@ type StandbyReport struct {
 	// MoveMs estimates the time from the command "move" until the guest runs at the destination.
 	MoveMs        float64 `json:"move_ms"`
 	LinkBytesPerS float64 `json:"link_bytes_per_s"` // recent traffic in both directions
-	CPUPercent    float64 `json:"cpu_percent"`      // recent CPU use of the source's migration process; 100 is one core
+	CPUPercent    float64 `json:"cpu_percent"`      // recent CPU use of the source's migrator; 100 is one core
 }
 
 // Pass holds the statistics of one pass over the guest's memory.
@@ -69,7 +69,7 @@ type Pass struct {
 	KeptBytesPerS float64 `json:"kept_bytes_per_s,omitempty"`
 }
 
-// Command is a line that the daemon sends to the migration process after the configuration.
+// Command is a line that the daemon sends to the migrator after the configuration.
 type Command struct {
 	// Command is "go" or "no" (to a request to stop the guest), "disks", "abort", "runs", "move" (to the source of a
 	// standby), or "on" (tests).

@@ -7,8 +7,8 @@ import (
 )
 
 // The destination accepts pages while its hypervisor still allocates the guest's memory (memory.Allocation). Its HELLO
-// reports that. The source then keeps the guest running until the ALLOCATED frame arrives, so that the stop pays for no page
-// fault, and a lack of memory ends the move before the stop.
+// reports that. The source then keeps the guest running until the ALLOCATED frame arrives, so that the stop pays for no
+// page fault, and a lack of memory ends the move before the stop.
 
 // allocationReport is the interval of ALLOCATING frames.
 const allocationReport = time.Second

@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/send"
 )
 
-// connect opens the connections for memory to the migration process on the destination host. It sends a HELLO
+// connect opens the connections for memory to the migrator on the destination host. It sends a HELLO
 // message on each connection and reads the destination's answer.
 func (s *source) connect(ctx context.Context) error {
 	config, err := s.cfg.TLS.Load()

@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// A move carries no disk data. The daemons keep a synchronous replica of the guest's local disks on the destination, and
-// the move only notifies them when to hand the disks over (migrate/DESIGN.md, "Local disks").
+// A move carries no disk data. The daemons keep a synchronous replica of the guest's local disks on the destination,
+// and the move only notifies them when to hand the disks over (migrate/DESIGN.md, "Local disks").
 
 const (
 	// runningPoll is the interval at which the source checks that a guest with local disks still runs. runningCheck

@@ -176,8 +176,8 @@ func (c *passClock) start(now time.Time) {
 }
 
 // endPass handles the end of one of the hypervisor's passes over guest memory, and waits until the next pass is due.
-// Without the wait, QEMU would scan for dirty pages continuously. A pass whose pages QEMU found before the previous wait
-// (StalePassEnd) is out of date, so it counts as part of the next pass.
+// Without the wait, QEMU would scan for dirty pages continuously. A pass whose pages QEMU found before the previous
+// wait (StalePassEnd) is out of date, so it counts as part of the next pass.
 func (r *reader) endPass(end stream.Item) (err error) {
 	found := r.clock.scannedAt
 	r.clock.scannedAt = time.Now()
@@ -220,9 +220,10 @@ func (r *reader) linkState() policy.LinkState {
 // moveAfterPass asks the policy whether to stop the guest after a pass that lasted for took. If not, it waits until the
 // next pass is due.
 //
-// Some hypervisors stop the guest after a fixed number of passes, which is too few for a policy to release the pages that
-// the guest has stopped writing. Before each of their last passes ends, moveAfterPass releases those pages and waits
-// until the queue has been sent, because it would otherwise lengthen the downtime. After the last pass, it does not wait.
+// Some hypervisors stop the guest after a fixed number of passes, which is too few for a policy to release the pages
+// that the guest has stopped writing. Before each of their last passes ends, moveAfterPass releases those pages and
+// waits until the queue has been sent, because it would otherwise lengthen the downtime. After the last pass, it does
+// not wait.
 func (r *reader) moveAfterPass(end stream.Item, took time.Duration) {
 	longest := r.longest()
 	if end.Closing {

@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// remote is the source's connection to the migration process on the destination host, with its measured rates.
+// remote is the source's connection to the migrator on the destination host, with its measured rates.
 type remote struct {
 	*send.Sender // nil until it is connected
 	meter        link.Meter

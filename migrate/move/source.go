@@ -29,7 +29,7 @@ type source struct {
 	result  migratorapi.Result
 }
 
-// totals counts the work of a migration process.
+// totals counts the work of a migrator.
 type totals struct {
 	linkBytes int64
 	passes    uint32

@@ -107,7 +107,7 @@ func (s *source) wake(order Order) error {
 	return nil
 }
 
-// usage is what the migration process has consumed until a point in time.
+// usage is what the migrator has consumed until a point in time.
 type usage struct {
 	at        time.Time
 	cpu       time.Duration

@@ -254,7 +254,7 @@ func checkRunning(f link.Frame) error {
 }
 
 // awaitDaemon is the fallback if the destination does not confirm the COMMIT message. It waits while this host's daemon
-// sends COMMIT directly to the destination's daemon, which can start the loaded guest even if its migration process has
+// sends COMMIT directly to the destination's daemon, which can start the loaded guest even if its migrator has
 // failed. The migration stream stays open meanwhile. If it were closed, the source's QEMU would take its disk locks
 // back and the destination could not start the guest.
 func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, err error) {

@@ -37,7 +37,7 @@ func TestExistingMarkerIsKept(t *testing.T) {
 	}
 }
 
-// After a rollback the guest is running again. The daemon must therefore not kill the migration process if its cleanup
+// After a rollback the guest is running again. The daemon must therefore not kill the migrator if its cleanup
 // takes longer than the downtime budget.
 func TestCleanupIsNotKilled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package pages tracks a guest's memory pages at the source of a live migration. It records which pages are queued for
 // sending, which are sent, and which are held, meaning that the migration policy has postponed their transfer. The
-// package stores no page contents and starts no goroutines. The migration process uses it under a lock and stores the
+// package stores no page contents and starts no goroutines. The migrator uses it under a lock and stores the
 // contents itself, and package replay uses it with a simulated link.
 //
 //	        Arrive                      Pop

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// Traits selects the optional features that the migration process enables for a policy.
+// Traits selects the optional features that the migrator enables for a policy.
 type Traits struct {
 	Compress      bool // pages and device state are compressed in batches
 	DropUnchanged bool // a page whose content equals what was last sent is not sent

@@ -160,7 +160,7 @@ func (d *Destination) Close() {
 	}
 }
 
-// RunLoaded starts a guest that the destination's QEMU has loaded, after the migration process has exited without
+// RunLoaded starts a guest that the destination's QEMU has loaded, after the migrator has exited without
 // starting it. To avoid running the guest twice, the caller must know that the source has committed the move, and that
 // the cluster cannot start the guest elsewhere while this QEMU is alive. RunLoaded succeeds if the guest is already
 // running. An error means that the guest is not running, according to QEMU.

@@ -50,8 +50,8 @@ const (
 	replicaBytes = 1 << 20
 )
 
-// Activate makes a QEMU that waits for a migration lock the images of the nodes, and read their metadata afresh. No other
-// program may write to the images any more. It needs QEMU 10.0.
+// Activate makes a QEMU that waits for a migration lock the images of the nodes, and read their metadata afresh. No
+// other program may write to the images any more. It needs QEMU 10.0.
 func (r *Replicator) Activate(ctx context.Context, nodes ...string) error {
 	r.incoming = true
 	for _, node := range nodes {

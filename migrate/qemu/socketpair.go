@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pipeBuffer is the size of the socket buffer between QEMU and the migration process, in bytes. A larger buffer raises
+// pipeBuffer is the size of the socket buffer between QEMU and the migrator, in bytes. A larger buffer raises
 // the throughput, but also the downtime, because the data in it must still be read after the guest has been stopped.
 const pipeBuffer = 208 << 10
 

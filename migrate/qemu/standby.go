@@ -22,8 +22,8 @@ func (s *Source) BeginStandby(ctx context.Context) (move.Stream, error) {
 // Rest makes QEMU's migration thread block at its next write, or lets it continue.
 func (s *Source) Rest(on bool) { s.brake.set(on) }
 
-// Watch returns an error as soon as the guest stops or the migration ends. It returns nil when ctx ends, and Rest has no
-// effect from then on.
+// Watch returns an error as soon as the guest stops or the migration ends. It returns nil when ctx ends, and Rest has
+// no effect from then on.
 //
 // QEMU begins the switchover of a stopped guest by itself. Its migration thread is nearly always blocked in a write, so
 // the caller can usually cancel the migration first. Otherwise QEMU waits before it gives up the disks (see Configure).

@@ -12,7 +12,8 @@ const seedRun = 512
 
 // Sow moves the pages of seed, an earlier copy of the guest's memory, into the guest's RAM as their version 1. It calls
 // report for each part, and last with the number of all pages. The pages enter the digest as received pages do, so the
-// seed's content need not be trusted. Sow skips what it cannot read, and a seed of the wrong size. It must follow Start.
+// seed's content need not be trusted. Sow skips what it cannot read, and a seed of the wrong size. It must follow
+// Start.
 func (r *Receiver) Sow(seed *memory.File, report func(link.Seeded) error) error {
 	reported := 0
 	if seed.Find(r.blocks) == nil && seed.Block() >= 0 && r.RAM.Has(seed.Block()) {

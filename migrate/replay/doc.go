@@ -6,7 +6,7 @@
 //
 //	trace -> guest's memory -> passes -> pages.Table -> policy -> link -> Figures
 //
-// The pages.Table is the same code that the real migration process (the migrator) uses.
+// The pages.Table is the same code that the real migrator uses.
 //
 // # The model
 //

@@ -23,7 +23,7 @@ type Costs struct {
 	TailPacked   int64         // compressed size of the device state in bytes
 }
 
-// Settings configures a simulated move. The fields correspond to the settings of the real migration process.
+// Settings configures a simulated move. The fields correspond to the settings of the real migrator.
 type Settings struct {
 	Link           Link
 	Costs          Costs
@@ -38,7 +38,7 @@ type Settings struct {
 	Timeout        time.Duration
 }
 
-// Defaults returns the default settings of the real migration process, with a link of 1 Gbit/s, a rollback margin of 50
+// Defaults returns the default settings of the real migrator, with a link of 1 Gbit/s, a rollback margin of 50
 // ms and no resume latency.
 func Defaults() Settings {
 	return Settings{

@@ -77,8 +77,8 @@ func TestUnreportedWritesAreFound(t *testing.T) {
 	}
 }
 
-// A standby's pages come in short bursts. If a sample counted such a burst as a saturated link, the link's measured rate
-// would fall towards the standby's average traffic.
+// A standby's pages come in short bursts. If a sample counted such a burst as a saturated link, the link's measured
+// rate would fall towards the standby's average traffic.
 func TestBurstAfterAQuietTimeDoesNotSaturate(t *testing.T) {
 	table := tableOf(t, rule{})
 	table.RanDry()

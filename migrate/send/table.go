@@ -374,7 +374,8 @@ func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
 }
 
 // maxBulkCached is the number of pages whose contents are cached on their first transfer (256 MiB). A large guest never
-// rewrites most of its pages during a move, and new memory for their contents costs as much CPU time as compressing them.
+// rewrites most of its pages during a move, and new memory for their contents costs as much CPU time as compressing
+// them.
 const maxBulkCached = 1 << 16
 
 // bulkCached reports whether so many pages have been sent that only the hash of a further first transfer is cached.

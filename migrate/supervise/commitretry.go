@@ -7,12 +7,12 @@ import (
 
 // joinTimeout is how long CommitRetry.Soon waits for the destination's daemon to confirm that it runs the guest, after
 // the source's daemon has sent it the move's COMMIT message again. When the time is up, the source's daemon reports to
-// the cluster, without that confirmation, that its migration process has exited.
+// the cluster, without that confirmation, that its migrator has exited.
 const joinTimeout = 100 * time.Millisecond
 
 // CommitRetry sends a move's COMMIT message a second time, directly from the source's daemon to the destination's
-// daemon, in case the migration processes did not deliver it. The retry starts when the destination's confirmation is
-// overdue (see StopTimer) or when the source's migration process exits after committing, whichever happens first.
+// daemon, in case the migrators did not deliver it. The retry starts when the destination's confirmation is
+// overdue (see StopTimer) or when the source's migrator exits after committing, whichever happens first.
 type CommitRetry struct {
 	once sync.Once
 	send func() bool

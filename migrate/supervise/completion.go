@@ -9,7 +9,7 @@ import (
 )
 
 // Completion ensures on the destination host that the guest is started once the source has committed the move. Normally
-// the migration process (migrator) starts the guest. If that process exits first, the daemon does.
+// the migrator starts the guest. If that process exits first, the daemon does.
 type Completion struct {
 	committed chan struct{} // closed when the source is known to have committed
 	running   chan struct{} // closed when the guest is known to run
@@ -22,11 +22,11 @@ type Completion struct {
 }
 
 const (
-	// commitTimeout applies if the destination's migration process exits after it has loaded the guest. The daemon then
+	// commitTimeout applies if the destination's migrator exits after it has loaded the guest. The daemon then
 	// waits this long for a COMMIT message from the source's daemon. Giving up is safe, because a source that has not
 	// committed resumes the guest by itself.
 	commitTimeout = 250 * time.Millisecond
-	// contTimeout is how long the local migration process has to start the guest after the source has committed. The
+	// contTimeout is how long the local migrator has to start the guest after the source has committed. The
 	// daemon then kills the process. The wait is needed because the COMMIT message may have only just arrived.
 	contTimeout = 10 * time.Millisecond
 )
@@ -36,13 +36,13 @@ func NewCompletion() *Completion {
 	return &Completion{committed: make(chan struct{}), running: make(chan struct{}), decided: make(chan struct{})}
 }
 
-// Observe records an event from the destination's migration process. Events must be passed in sequence.
+// Observe records an event from the destination's migrator. Events must be passed in sequence.
 func (t *Completion) Observe(e migratorapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.loaded = t.loaded || e.Phase == migratorapi.AtReady
 	switch e.Phase {
-	case migratorapi.Committed: // the source's COMMIT message has reached this host's migration process
+	case migratorapi.Committed: // the source's COMMIT message has reached this host's migrator
 		t.commits()
 	case migratorapi.Running:
 		t.runs()
@@ -65,7 +65,7 @@ func (t *Completion) runs() {
 	}
 }
 
-// Loaded reports whether the migration process has loaded the guest into the hypervisor.
+// Loaded reports whether the migrator has loaded the guest into the hypervisor.
 func (t *Completion) Loaded() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -84,7 +84,7 @@ func (t *Completion) Commit() bool {
 	return true
 }
 
-// Settle waits until it is final whether the guest runs on this host. Call it after Commit. If the migration process
+// Settle waits until it is final whether the guest runs on this host. Call it after Commit. If the migrator
 // does not start the guest promptly, Settle calls kill to end that process, and End then starts the guest. kill must
 // not block. If runs is false, reason explains why.
 func (t *Completion) Settle(ctx context.Context, kill func()) (runs bool, reason string) {
@@ -107,7 +107,7 @@ func (t *Completion) Settle(ctx context.Context, kill func()) (runs bool, reason
 	return t.ran, t.reason
 }
 
-// End decides whether the guest runs on this host, after the migration process has exited. moved is true if that
+// End decides whether the guest runs on this host, after the migrator has exited. moved is true if that
 // process reported success. If it did not but the source has committed, End calls run to start the guest
 // (qemu.RunLoaded).
 //

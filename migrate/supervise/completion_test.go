@@ -9,7 +9,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// If the destination's migration process reports that it received the source's COMMIT message, and then exits without
+// If the destination's migrator reports that it received the source's COMMIT message, and then exits without
 // starting the guest, the daemon starts the guest. It needs no further confirmation from the source.
 func TestDaemonStartsCommittedGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -17,11 +17,11 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// maxLine is the maximum length of a line of output from a migration process, in bytes. A process that exceeds it is
+// maxLine is the maximum length of a line of output from a migrator, in bytes. A process that exceeds it is
 // killed.
 const maxLine = 1 << 20
 
-// Migrator is a running migration process (`bumpless migrator ROLE`). A separate process isolates the daemon from the
+// Migrator is a running process of `bumpless migrator ROLE`. A separate process isolates the daemon from the
 // migration's memory use, garbage collection and crashes. After it has started, the process waits until Begin sends its
 // configuration.
 type Migrator struct {
@@ -37,7 +37,7 @@ type Migrator struct {
 	onEvent atomic.Pointer[func(migratorapi.Event)] // event callback; set by Begin
 }
 
-// Start starts a migration process in the role "source" or "destination". Its standard error is appended to ROLE.log in
+// Start starts a migrator in the role "source" or "destination". Its standard error is appended to ROLE.log in
 // dir. If start is not nil, it is used to start the command, for example in another network namespace.
 func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Migrator, error) {
 	g := &Migrator{Cmd: exec.Command(binary, "migrator", role), Done: make(chan struct{}), role: role}
@@ -50,10 +50,10 @@ func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Migrator, er
 	return g, nil
 }
 
-// SeedFD is the file descriptor at which a migration process finds the file of WithSeed.
+// SeedFD is the file descriptor at which a migrator finds the file of WithSeed.
 const SeedFD = 3
 
-// WithSeed returns an argument for Start that passes the file to the migration process. seed may be nil.
+// WithSeed returns an argument for Start that passes the file to the migrator. seed may be nil.
 func WithSeed(seed *os.File) (start func(*exec.Cmd) error) {
 	return func(c *exec.Cmd) error {
 		if seed != nil {
@@ -71,7 +71,7 @@ func (g *Migrator) start(log string, start func(*exec.Cmd) error) error {
 	defer stderr.Close()
 	g.Cmd.Stderr = stderr
 	// Use a separate process group, so that Ctrl-C in a terminal reaches only the parent. The parent then ends its
-	// migration processes cleanly with LetGo.
+	// migrators cleanly with LetGo.
 	g.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if g.stdin, err = g.Cmd.StdinPipe(); err != nil {
 		return err
@@ -117,18 +117,18 @@ func (g *Migrator) read(line []byte, onEvent func(migratorapi.Event)) {
 	onEvent(e)
 }
 
-// Prestart announces a move to the source's migration process while the destination is still being prepared, so that
+// Prestart announces a move to the source's migrator while the destination is still being prepared, so that
 // the process can begin its own preparations.
 func (g *Migrator) Prestart(p migratorapi.Prestart) error { return g.hand(p) }
 
-// Begin sends the migration process its configuration, which starts the move. onEvent is called with each event that
+// Begin sends the migrator its configuration, which starts the move. onEvent is called with each event that
 // the process reports afterwards, in sequence and from one goroutine. The last call returns before Done is closed.
 func (g *Migrator) Begin(config any, onEvent func(migratorapi.Event)) error {
 	g.onEvent.Store(&onEvent)
 	return g.hand(config)
 }
 
-// hand sends a value to the migration process as a line of JSON. It kills the process if that fails.
+// hand sends a value to the migrator as a line of JSON. It kills the process if that fails.
 func (g *Migrator) hand(what any) error {
 	line, err := json.Marshal(what)
 	if err == nil {
@@ -147,11 +147,11 @@ func (g *Migrator) Move(config migratorapi.SourceConfig) {
 	g.send(migratorapi.Command{Command: "move", Source: &config})
 }
 
-// Send sends the migration process a command that has no argument, such as "go". The command is lost if the process has
+// Send sends the migrator a command that has no argument, such as "go". The command is lost if the process has
 // exited.
 func (g *Migrator) Send(word string) { g.command(word, "") }
 
-// Refuse denies the migration process's request to stop the guest.
+// Refuse denies the migrator's request to stop the guest.
 func (g *Migrator) Refuse(reason string) { g.command("no", reason) }
 
 // AnswerDisks answers the event migratorapi.AskingDisks. err is nil if the daemon has done its part.
@@ -173,7 +173,7 @@ func (g *Migrator) send(c migratorapi.Command) {
 	}
 }
 
-// LetGo closes the migration process's standard input, as the daemon's exit would. The process then aborts its move,
+// LetGo closes the migrator's standard input, as the daemon's exit would. The process then aborts its move,
 // unless the move is already committed. LetGo may be called more than once.
 func (g *Migrator) LetGo() { _ = g.stdin.Close() }
 
@@ -196,7 +196,7 @@ func (g *Migrator) End() {
 	<-g.Done
 }
 
-// Abort asks the migration process to abort its move and waits for it to exit. It kills the process after grace or when
+// Abort asks the migrator to abort its move and waits for it to exit. It kills the process after grace or when
 // ctx ends.
 func (g *Migrator) Abort(ctx context.Context, grace time.Duration, reason string) {
 	g.command("abort", reason) // a migrator that ignores this is killed below
@@ -210,7 +210,7 @@ func (g *Migrator) Abort(ctx context.Context, grace time.Duration, reason string
 	g.End()
 }
 
-// CPUSeconds returns the CPU time that the migration process used. The process must have exited.
+// CPUSeconds returns the CPU time that the migrator used. The process must have exited.
 func (g *Migrator) CPUSeconds() float64 {
 	return (g.Cmd.ProcessState.UserTime() + g.Cmd.ProcessState.SystemTime()).Seconds()
 }

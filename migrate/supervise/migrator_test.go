@@ -15,7 +15,7 @@ import (
 
 const patience = 20 * time.Second
 
-// started starts a fake migration process that runs the given shell script, and returns it with its directory.
+// started starts a fake migrator that runs the given shell script, and returns it with its directory.
 func started(t *testing.T, script string) (g *Migrator, dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -31,7 +31,7 @@ func started(t *testing.T, script string) (g *Migrator, dir string) {
 	return g, dir
 }
 
-// recorder records the phases of a move that a migration process reports.
+// recorder records the phases of a move that a migrator reports.
 type recorder struct {
 	mu     sync.Mutex
 	phases []string
@@ -52,7 +52,7 @@ func (h *recorder) all() string {
 // notes is a script prefix that sets $given to a file next to the binary, in which the script records its input.
 const notes = `given="${0%/*}/given"; `
 
-// given returns the input that a fake migration process has recorded. Its script must start with the prefix notes.
+// given returns the input that a fake migrator has recorded. Its script must start with the prefix notes.
 func given(t *testing.T, dir string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, "given"))

@@ -7,11 +7,11 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's migration process
+// StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's migrator
 // (migrator) also enforces a limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under
 // memory or CPU pressure. The daemon kills such a migrator and then handles it like any migrator that died. If the
-// migrator had not committed the move, the daemon resumes the guest. If it had, the cluster decides through the Raft log
-// where the guest runs.
+// migrator had not committed the move, the daemon resumes the guest. If it had, the cluster decides through the Raft
+// log where the guest runs.
 //
 // The migrator is killed at these times after STOP. The budget here excludes the guest's resume latency
 // (migratorapi/resumelatency.go).
@@ -35,16 +35,16 @@ type StopTimer struct {
 	mu         sync.Mutex
 	stopped    time.Time
 	latency    time.Duration // the guest's resume latency, subtracted from the limits; 0 until the guest is stopped
-	timer      *time.Timer   // kills the migration process; nil until the guest is stopped
+	timer      *time.Timer   // kills the migrator; nil until the guest is stopped
 	unanswered *time.Timer   // sends COMMIT again; nil until the move is committed
 	ending     *time.Timer   // kills a process that does not exit; nil until the move's outcome is known
 }
 
-// exitTimeout is how long a migration process gets to exit once the guest runs again. It covers the process's own
+// exitTimeout is how long a migrator gets to exit once the guest runs again. It covers the process's own
 // timeouts for releasing QEMU and for writing its result, with some slack.
 const exitTimeout = 12 * time.Second
 
-// NewStopTimer returns the StopTimer for one move. kill must kill the migration process. retry must send the move's
+// NewStopTimer returns the StopTimer for one move. kill must kill the migrator. retry must send the move's
 // COMMIT message again, to the destination's daemon. Neither may block, and they may be called concurrently.
 func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	budget, margin := time.Duration(budgetMs)*time.Millisecond, time.Duration(marginMs)*time.Millisecond
@@ -59,12 +59,12 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	}
 }
 
-// LetRollBack lets a migration process that is rolling back live until the downtime budget plus grace has elapsed. It
+// LetRollBack lets a migrator that is rolling back live until the downtime budget plus grace has elapsed. It
 // is for Xen, where only the xl tool can resume the guest, and does so whether or not the process is alive. Killing the
 // process would gain nothing and lose its result.
 func (t *StopTimer) LetRollBack(grace time.Duration) { t.toResume = t.toRun + grace }
 
-// Observe updates the timers for an event from the migration process. Events must be passed in sequence.
+// Observe updates the timers for an event from the migrator. Events must be passed in sequence.
 func (t *StopTimer) Observe(e migratorapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,7 +85,7 @@ func (t *StopTimer) Observe(e migratorapi.Event) {
 	}
 }
 
-// extend postpones killing the migration process until the guest has been stopped for the given duration. It does
+// extend postpones killing the migrator until the guest has been stopped for the given duration. It does
 // nothing if the timer has already fired.
 func (t *StopTimer) extend(to time.Duration) {
 	if t.timer != nil && t.timer.Stop() {

@@ -67,7 +67,7 @@ func TestStopTimerLetsXLResume(t *testing.T) {
 	})
 }
 
-// A migration process can hang after the guest is running again, even after its last event. The daemon must kill it,
+// A migrator can hang after the guest is running again, even after its last event. The daemon must kill it,
 // because the move ends only when the process exits.
 func TestStopTimerKillsLingeringMigrator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

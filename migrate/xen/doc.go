@@ -1,6 +1,6 @@
 // Package xen implements the source and the destination of a move for Xen guests, using an unmodified xl.
 //
-// At the source, `xl migrate` writes the guest into a pipe, which the migration process (migrator) reads. A small helper
+// At the source, `xl migrate` writes the guest into a pipe, which the migrator reads. A small helper
 // process, `bumpless migrator xen-pipe`, keeps that pipe open even if the migrator dies:
 //
 //	xl migrate ==pipe==> Pipe, migrator ==link==> migrator ==pipe==> xl migrate-receive

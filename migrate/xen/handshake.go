@@ -1,7 +1,7 @@
 package xen
 
 // Command is a command to the helper process that keeps the pipes of the source's `xl migrate` open (see Pipe). The
-// migration process sends it, or the daemon if the migration process has died.
+// migrator sends it, or the daemon if the migrator has died.
 type Command string
 
 // The commands to the helper process that keeps xl's pipes open. Each is sent as one line.
@@ -32,8 +32,8 @@ const (
 	gotReady
 	gotRuns
 	gotResume
-	hungUp    // the migration process has disconnected before committing the move
-	committed // the migration process has disconnected after committing the move
+	hungUp    // the migrator has disconnected before committing the move
+	committed // the migrator has disconnected after committing the move
 	gotGo     // xl has sent the message with which it gives up the guest
 	xlGone
 )

@@ -16,7 +16,7 @@ import (
 )
 
 // Notify informs the source's xl whether the guest runs at the destination (Runs) or must be resumed here (Resume). The
-// daemon calls it if the migration process has died after committing the move. Until then the guest stays suspended at
+// daemon calls it if the migrator has died after committing the move. Until then the guest stays suspended at
 // the source.
 func Notify(ctx context.Context, moveDir string, w Command) error {
 	c, err := net.Dial("unix", filepath.Join(moveDir, socketName))

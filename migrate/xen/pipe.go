@@ -25,12 +25,12 @@ const (
 	// reader. One page is the kernel's minimum.
 	pipeBytes = 4096
 	// beginTimeout is how long the helper process that keeps xl's pipes open waits for its first command from the
-	// migration process.
+	// migrator.
 	beginTimeout = 30 * time.Second
 )
 
 // pipeKeeper is the state of the helper process that keeps the pipes of the source's `xl migrate` open, so that they
-// survive a crash of the migration process.
+// survive a crash of the migrator.
 type pipeKeeper struct {
 	in, out  *os.File // xl's stream, and the pipe for replies to xl
 	state    state
@@ -39,7 +39,7 @@ type pipeKeeper struct {
 	events   chan notice
 }
 
-// client is a connection from the migration process or from the daemon.
+// client is a connection from the migrator or from the daemon.
 type client struct{ conn net.Conn }
 
 // notice is an event with the client that caused it. by is nil for an event from xl.
@@ -114,7 +114,7 @@ func (h *pipeKeeper) handle(t notice) bool {
 	return a.end
 }
 
-// hasCommitted reports whether the migration process may have committed the move. It returns false only if the marker
+// hasCommitted reports whether the migrator may have committed the move. It returns false only if the marker
 // file that precedes every commit is known not to exist.
 func hasCommitted() bool {
 	_, err := os.Lstat(migratorapi.CommittedMarker)

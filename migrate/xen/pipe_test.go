@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// If the migration process disconnects before its first command, the helper process that keeps xl's pipes open must
+// If the migrator disconnects before its first command, the helper process that keeps xl's pipes open must
 // exit. Otherwise xl would wait forever for the receiver's greeting, and cancelling the move would hang.
 func TestPipeKeeperExitsOnEarlyHangup(t *testing.T) {
 	out, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)

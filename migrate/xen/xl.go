@@ -67,7 +67,7 @@ type lastLine struct {
 }
 
 func (l *lastLine) Write(b []byte) (int, error) {
-	_, _ = os.Stderr.Write(b) // standard error is the migration process's log
+	_, _ = os.Stderr.Write(b) // standard error is the migrator's log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lines := strings.FieldsFunc(string(b), func(r rune) bool { return r == '\n' || r == '\r' }); len(lines) > 0 {

@@ -114,7 +114,8 @@ func (s *polled) ask(ctx context.Context) {
 	}()
 }
 
-// await waits for the source's answer until ctx ends. It reports whether the poll need not wait for the source any more.
+// await waits for the source's answer until ctx ends. It reports whether the poll need not wait for the source any
+// more.
 func (s *polled) await(ctx context.Context) bool {
 	due := s.open && (s.last == nil || s.every == 0 && time.Since(s.asked) < s.limit)
 	if due {
@@ -174,8 +175,8 @@ func read(ctx context.Context, s Source) (r health.Reading) {
 // checkTimeout limits a one-time check of all sensors. A BMC's first response takes several seconds.
 const checkTimeout = 15 * time.Second
 
-// CheckOnce reads all sensors once and returns the machine's health. It applies thresholds without their delays, and cannot
-// detect the growth of counters.
+// CheckOnce reads all sensors once and returns the machine's health. It applies thresholds without their delays, and
+// cannot detect the growth of counters.
 func CheckOnce(ctx context.Context, o Options) health.Report {
 	o.Watch = false
 	return health.NewTracker(health.AtOnce(health.Rules), 0).Evaluate(NewPoller(All(o), checkTimeout).Poll(ctx),

@@ -400,7 +400,7 @@ func (f *Daemon) Type(_ context.Context, by api.Caller, r api.TypeRequest) (api.
 	return api.Nothing{}, f.note("type", by, r)
 }
 
-// MovedResult is the JSON result that the migration process reports for a successful move.
+// MovedResult is the JSON result that the migrator reports for a successful move.
 const MovedResult = `{"outcome":"moved","policy":"bumpless","budget_ms":300,"estimate_ms":28.5,"stop_ms":31.25,` +
 	`"total_s":4.5,"link_bytes":12300000,"ram_bytes":2147483648,"digest_equal":true,"passes":3,"parts":{}}`
 
@@ -438,7 +438,7 @@ func Drained() []api.Progress {
 	})
 }
 
-// RefusedMove returns the progress lines of a move that the migration process refused.
+// RefusedMove returns the progress lines of a move that the migrator refused.
 func RefusedMove() []api.Progress {
 	return []api.Progress{{
 		AtMs:    1,
@@ -453,8 +453,7 @@ func RefusedMove() []api.Progress {
 	}}
 }
 
-// EndedMove returns the progress lines of a move with the given outcome, reason and JSON result of the migration
-// process.
+// EndedMove returns the progress lines of a move with the given outcome, reason and JSON result of the migrator.
 func EndedMove(outcome, reason, result string) []api.Progress {
 	p := RefusedMove()
 	p[0].Outcome, p[0].Reason, p[0].Result = outcome, reason, json.RawMessage(result)

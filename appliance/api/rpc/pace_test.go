@@ -8,7 +8,7 @@ import (
 	"bumpless/migrate/bandwidth"
 )
 
-// The migration process matches bandwidth limits to addresses by position, and a destination lists
+// The migrator matches bandwidth limits to addresses by position, and a destination lists
 // its LAN A address first.
 func TestLimitsListLANAFirst(t *testing.T) {
 	links := config.Links{

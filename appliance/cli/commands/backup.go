@@ -103,8 +103,8 @@ func (v *Runner) createBackupCommand(files BackupFiles) *cobra.Command {
 		Use:   "create [GUEST]",
 		Short: "back up the whole site, or keep a local backup of one guest",
 		Long: "Guests keep running. A backup has their definitions, disks, UEFI variables and TPM state, and stores\n" +
-			"only what has changed. That of the site is encrypted for backup.public_keys, and goes to backup.target.\n" +
-			"That of one GUEST stays on the servers until you delete it, and needs neither a key nor a target.",
+			"only what has changed. A site's backup is encrypted for backup.public_keys, and goes to backup.target.\n" +
+			"A backup of GUEST stays on the servers until you delete it, and needs neither a key nor a target.",
 		Args:              AtMost("GUEST"),
 		ValidArgsFunction: v.Complete(GuestNames),
 	}

@@ -45,7 +45,7 @@ func (v *Runner) drillKind(k api.DrillKind) *cobra.Command {
 		return Perform(c.Context(), v, b, r.Endpoint(), r)
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
-		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
+		fmt.Sprintf("reason for the signed record: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
 	c.Flags().BoolVar(&r.Force, "force", false, "run the drill"+forceUsage)
 	return Needs(r.Endpoint().Route, c)

@@ -42,9 +42,8 @@ func (v *Runner) listGuestsCommand() *cobra.Command {
 		Use:   "list",
 		Short: "list the guests with their state, host and downtime budget",
 		Args:  NoArgs,
-		Long: "STATE comes from the cluster state, so it is the same on every host: running, moving,\n" +
-			"waiting (for a host to start on), stopping or stopped. `guest show` shows whether a running guest\n" +
-			"publishes on time.",
+		Long: "STATE is running, starting, moving, waiting (for a host to start on), stopping or stopped, or a\n" +
+			"fault such as silent or halted. `guest show` shows the state of each stream.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)

@@ -20,15 +20,16 @@ func (v *Runner) recordsCommand() *cobra.Command {
 		Short: "list the signed records of moves, drains, failovers and drills, or show one",
 		Args:  AtMost("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return v.withRecords(c.Context(), selectRecords(args, limit), func(_ []evidence.Envelope, list []evidence.Record) error {
-				switch {
-				case len(args) == 0:
-					return v.Answer("records", list, func() { output.PrintRecords(v.Screen, list) })
-				case len(list) == 0:
-					return api.Refusef("not-found", "there is no record yet")
-				}
-				return v.Answer("record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
-			})
+			return v.withRecords(c.Context(), selectRecords(args, limit),
+				func(_ []evidence.Envelope, list []evidence.Record) error {
+					switch {
+					case len(args) == 0:
+						return v.Answer("records", list, func() { output.PrintRecords(v.Screen, list) })
+					case len(list) == 0:
+						return api.Refusef("not-found", "there is no record yet")
+					}
+					return v.Answer("record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
+				})
 		},
 	}
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of records; 0 means as many as fit into one response")
@@ -78,7 +79,7 @@ func (v *Runner) withRecords(
 	return do(envelopes, list)
 }
 
-// noteCommand returns `history note`, which appends a note to an audit record.
+// noteCommand returns `history note`, which appends a note to a signed record.
 func (v *Runner) noteCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "note ID TEXT",

@@ -63,7 +63,7 @@ func (v *Runner) drainCommand() *cobra.Command {
 				return err
 			}
 			if force && prepare {
-				return Misuse("drain: --prepare interrupts no guest, so it takes no --force")
+				return Misuse("host drain: --prepare interrupts no guest, so it takes no --force")
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			if prepare {

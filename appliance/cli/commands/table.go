@@ -78,7 +78,7 @@ func simpleCommands() []simple {
 	}, {
 		use:   "site web",
 		short: "print the address of the web page, and a link that logs you in",
-		long: "The link works once, for 60 seconds, and gives the browser your name and role. " +
+		long: "The link works once, for 60 seconds, and gives the browser your name and role.\n" +
 			"Compare the fingerprint with the certificate that the browser shows.",
 		call: shows(api.GetWebLink, "web", output.PrintWebLink),
 	}, {

@@ -114,8 +114,8 @@ func (f *Follower) live(p api.Progress, at, long, short string) {
 	f.screen.Live("several", at, strings.Join(slices.Sorted(maps.Values(f.copying)), "; "))
 }
 
-// phaseText describes the phase of the move in p. The cluster state and the migration process each have a phase named
-// "ready". The phase in the cluster state is the earlier one, before the two migration processes connect.
+// phaseText describes the phase of the move in p. The cluster state and the migrator each have a phase named
+// "ready". The phase in the cluster state is the earlier one, before the two migrators connect.
 func (f *Follower) phaseText(p api.Progress) string {
 	if before := f.phase[p.Move]; p.Phase == "ready" && (before == "" || before == "preparing") {
 		return "destination is prepared"

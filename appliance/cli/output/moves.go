@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Moved describes a finished move. Figures is null if the migration process on the source host did not report its
+// Moved describes a finished move. Figures is null if the migrator on the source host did not report its
 // measurements.
 type Moved struct {
 	Move    string `json:"move"`
@@ -26,7 +26,7 @@ type Moved struct {
 	compared bool // the move reached VERIFY, which compares the memory digests
 }
 
-// Figures holds the measurements of a move, taken by the migration process on the source host.
+// Figures holds the measurements of a move, taken by the migrator on the source host.
 type Figures struct {
 	Policy      string  `json:"policy"`
 	StopMs      float64 `json:"stop_ms"`
@@ -77,7 +77,7 @@ func newMoved(p api.Progress) Moved {
 	if p.Result != nil && json.Unmarshal(p.Result, &result) == nil {
 		m.Figures, m.compared = &result.Figures, result.DigestEqual || result.Parts.ReadyMs > 0
 		if result.BudgetMs > 0 {
-			m.BudgetMs = result.BudgetMs // the downtime budget that the migration process enforced
+			m.BudgetMs = result.BudgetMs // the downtime budget that the migrator enforced
 		}
 	}
 	return m

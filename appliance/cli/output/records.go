@@ -14,7 +14,7 @@ import (
 
 func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05") }
 
-// PrintRecords prints a table with one line for each audit record.
+// PrintRecords prints a table with one line for each signed record.
 func PrintRecords(w io.Writer, list []evidence.Record) {
 	rows := [][]string{{"TIME", "RECORD", "WHAT", "VERDICT"}}
 	for _, r := range list {
@@ -23,7 +23,7 @@ func PrintRecords(w io.Writer, list []evidence.Record) {
 	Table(w, rows)
 }
 
-// PrintRecord prints all details of an audit record.
+// PrintRecord prints all details of a signed record.
 func PrintRecord(s *Screen, r evidence.Record) {
 	s.Printf("%s  %s\n%s\n", r.ID, clock(r.EndedMs), r.Text)
 	for _, f := range api.RecordFacts(r) {
@@ -31,7 +31,7 @@ func PrintRecord(s *Screen, r evidence.Record) {
 	}
 }
 
-// PrintEvidence prints the result of verifying audit records: each record, the gaps, and a summary.
+// PrintEvidence prints the result of verifying signed records: each record, the gaps, and a summary.
 func PrintEvidence(s *Screen, r evidence.Report) {
 	for _, c := range r.Records {
 		state := "signed by " + strings.Join(c.SignedBy, " and ")

@@ -6,8 +6,8 @@ import (
 	"bumpless/appliance/api"
 )
 
-// StaleWarning returns a warning if the host's view of the site is missing or may be stale, and "" otherwise. A host
-// without a leader cannot know whether it has missed changes.
+// StaleWarning returns a warning if the host's knowledge of the site is missing or may be stale, and "" otherwise. A
+// host without a leader cannot know whether it has missed changes.
 func StaleWarning(s api.Status) string {
 	switch {
 	case s.Index == 0 && s.Leader == "":

@@ -57,17 +57,17 @@ func TestGuestStateIsTheSameOnEveryHost(t *testing.T) {
 		"stopped":  {},
 	} {
 		// Only the answering host knows LocalState and StartError.
-		for _, view := range []struct{ host, localState, startError string }{
+		for _, local := range []struct{ host, localState, startError string }{
 			{"host-a", "running", ""},
 			{"host-a", "", "no such disk"},
 			{"host-b", "", ""},
 		} {
-			g.Name, g.LocalState, g.StartError = "main1", agent.Status(view.localState), view.startError
+			g.Name, g.LocalState, g.StartError = "main1", agent.Status(local.localState), local.startError
 			var out strings.Builder
-			PrintGuests(&out, api.Status{Host: view.host, Guests: []api.Guest{g}})
+			PrintGuests(&out, api.Status{Host: local.host, Guests: []api.Guest{g}})
 			lines := strings.Split(out.String(), "\n")
 			if strings.Fields(lines[0])[1] != "STATE" || strings.Fields(lines[1])[1] != want {
-				t.Errorf("guests with %+v =\n%swant STATE %s", view, &out, want)
+				t.Errorf("guests with %+v =\n%swant STATE %s", local, &out, want)
 			}
 		}
 	}

@@ -85,10 +85,11 @@ var rules = map[string]string{
 
 // codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":                "the command line is invalid (exit status 2)",
-	"failed":               "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate":  "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
-	"not-a-member":         "the caller's certificate names a host that is not a member, as far as the answering host knows",
+	"usage":               "the command line is invalid (exit status 2)",
+	"failed":              "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate": "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
+	"not-a-member": "the caller's certificate names a host that is not a member, " +
+		"as far as the answering host knows",
 	"permission-denied":    "the caller is not authenticated, or the caller's role may not send this request",
 	"login-failed":         "the name or the password is wrong, or the account is locked",
 	"password-needed":      "a change of your own password needs your present password",
@@ -109,11 +110,12 @@ var codes = map[string]string{
 	"moving":               "the guest is being moved; retry when the move has finished",
 	"not-in-service":       "the host accepts no guests, because it is out of service or a witness",
 	"host-device":          "the guest uses a device of its host, so it cannot move while it runs",
-	"unhealthy":            "the host is failing, or it is degraded and the move is optional; a user may move guests there",
-	"too-late":             "the move or the drain can no longer be cancelled",
-	"anti-affinity":        "a partner from the guest's redundancy group is on that host",
-	"wrong-hypervisor":     "the host's hypervisor differs from the guest's hypervisor",
-	"partner-moving":       "a partner of the guest is being moved; retry when that move has finished",
+	"unhealthy": "the host is failing, or it is degraded and the move is optional; " +
+		"a user may move guests there",
+	"too-late":         "the move or the drain can no longer be cancelled",
+	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
+	"wrong-hypervisor": "the host's hypervisor differs from the guest's hypervisor",
+	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",
 	"partner-down": "no partner of the guest is proved able to trip; see `bumpless status`; " +
 		"an ENGINEER may pass --force",
 	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",

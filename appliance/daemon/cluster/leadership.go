@@ -27,8 +27,8 @@ func (m *Member) WatchLeadership(ctx context.Context) {
 // silenceAttempts limits how often a new leader asks for the silences of the hosts.
 const silenceAttempts = 5
 
-// LearnSilences reports to the agent for how long the leaders before the given term have granted each host no lease. If it
-// fails, the failover delay counts from the election.
+// LearnSilences reports to the agent for how long the leaders before the given term have granted each host no lease. If
+// it fails, the failover delay counts from the election.
 func (m *Member) LearnSilences(ctx context.Context, term uint64) {
 	for i := 0; i < silenceAttempts && m.Raft.Term() == term; i++ {
 		bounded, cancel := context.WithTimeout(ctx, m.timing().Lease/2)

@@ -51,7 +51,7 @@ func TestLeaseAnswerWithoutWaiterIsDropped(t *testing.T) {
 }
 
 // The agent allows a move to stop a guest only if the host's lease lasts for the guest's blackout budget plus
-// agent.StopWithin (mayStop in ha/agent). The migration process must not rely on that permission for any longer.
+// agent.StopWithin (mayStop in ha/agent). The migrator must not rely on that permission for any longer.
 func TestLeaseCoversGatewayStopPermission(t *testing.T) {
 	if covers := agent.StopWithin; move.LeaseCovers > covers {
 		t.Errorf("the gateway uses a stop permission for %v, but the failover delay covers only %v", move.LeaseCovers, covers)

@@ -56,9 +56,9 @@ func longerThan(lease time.Duration, lastContacts map[string]float64, leader str
 // LastContacts returns the seconds since the leader's last contact with each server. It sends no request. It returns
 // nil if the leader's report is outdated, or if the leader's agent has not confirmed the leadership.
 func (m *Member) LastContacts(leader string) map[string]float64 {
-	if view := m.Loop.Summary(); view.Leader {
+	if summary := m.Loop.Summary(); summary.Leader {
 		list := map[string]float64{}
-		for host, silent := range view.LastLeaseAge {
+		for host, silent := range summary.LastLeaseAge {
 			list[host] = silent.Seconds()
 		}
 		return list

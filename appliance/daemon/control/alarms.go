@@ -53,11 +53,11 @@ func hostAlarm(id api.AlarmKind, prefix, text string) []api.Alarm {
 	return []api.Alarm{api.NewAlarm(id, api.Subject{}, prefix+text)}
 }
 
-func leaseAlarms(view agent.Summary) []api.Alarm {
-	if view.Leased {
+func leaseAlarms(summary agent.Summary) []api.Alarm {
+	if summary.Leased {
 		return nil
 	}
-	return hostAlarm(api.AlarmNoLease, "the host may not run guests: ", view.LeaseRefused)
+	return hostAlarm(api.AlarmNoLease, "the host may not run guests: ", summary.LeaseRefused)
 }
 
 func raftAlarms(h raftlog.Health, leader string) []api.Alarm {

@@ -71,7 +71,7 @@ func addressesOf(h config.Host) config.Host {
 	}
 }
 
-// joining is an authenticated request of a token's holder, and the state against which it is checked.
+// joining is an authenticated request of a machine with a token, and the state against which it is checked.
 type joining struct {
 	enrolment.Request
 	token  replicated.Token
@@ -164,7 +164,7 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 		return "", err
 	}
 	if err := b.ownTokens().remove(j.token.Hash); err != nil {
-		b.Log.Warn("cannot delete the record of a used token", "token", j.token.ID(), "error", err)
+		b.Log.Warn("cannot delete the file of a used token", "token", j.token.ID(), "error", err)
 	}
 	b.Log.Info("a machine has joined with a token", "name", host.Name, "token", j.token.ID(), "from", api.OriginOf(ctx))
 	return use.Certificate, nil

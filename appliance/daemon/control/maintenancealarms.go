@@ -12,8 +12,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// refreshMaintenanceAlarms updates the alarms about drains, standbys and the placement of guests. Only the leader raises
-// the alarms that depend on which hosts are reachable.
+// refreshMaintenanceAlarms updates the alarms about drains, standbys and the placement of guests. Only the leader
+// raises the alarms that depend on which hosts are reachable.
 func (b *Backend) refreshMaintenanceAlarms() {
 	a := b.Loop.Snapshot()
 	alarms := slices.Concat(sharingAlarms(a.Facts(clock.Now())), overdueAlarms(a.State(), time.Now()))

@@ -23,7 +23,7 @@ func (b *Backend) ownTokens() ownTokens {
 
 func (d ownTokens) file(hash string) string { return filepath.Join(string(d), filepath.Base(hash)) }
 
-func tokenRecord(t replicated.Token) string {
+func tokenText(t replicated.Token) string {
 	return fmt.Sprintf("%s %q %q %q %q\n", sealed(t.Hash, t.Role, t.Replaces, t.ExpiresAtMs), t.Seal, t.By.Name,
 		t.By.Role, t.Account)
 }
@@ -31,7 +31,7 @@ func tokenRecord(t replicated.Token) string {
 func (d ownTokens) add(t replicated.Token) error {
 	err := os.MkdirAll(string(d), 0o700)
 	if err == nil {
-		err = atomicfile.Write(d.file(t.Hash), []byte(tokenRecord(t)), 0o600)
+		err = atomicfile.Write(d.file(t.Hash), []byte(tokenText(t)), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the token: %w", err)
@@ -47,13 +47,13 @@ func (d ownTokens) remove(hash string) error {
 }
 
 // confirm reports whether t is as this server has created it. A used token admits no machine, so it needs no
-// record.
+// file.
 func (d ownTokens) confirm(t replicated.Token) bool {
-	record, err := os.ReadFile(d.file(t.Hash))
-	return t.UsedBy != "" || err == nil && string(record) == tokenRecord(t)
+	saved, err := os.ReadFile(d.file(t.Hash))
+	return t.UsedBy != "" || err == nil && string(saved) == tokenText(t)
 }
 
-// forgetSpent deletes the records of the tokens that were unused in prev, and are used or cancelled in state.
+// forgetSpent deletes the files of the tokens that were unused in prev, and are used or cancelled in state.
 func (d ownTokens) forgetSpent(prev []replicated.Token, state replicated.State) (err error) {
 	for _, was := range prev {
 		if t, known := state.Token(was.Hash); was.UsedBy == "" && (!known || t.UsedBy != "") {
@@ -69,7 +69,7 @@ func (b *Backend) ForgetSpentTokens(ctx context.Context) {
 	for wait := b.Loop.NewWait(); wait(ctx, 2*time.Second); {
 		now := b.Loop.State()
 		if err := b.ownTokens().forgetSpent(before, now); err != nil {
-			b.Log.Warn("cannot delete the record of a token that is used or cancelled", "error", err)
+			b.Log.Warn("cannot delete the file of a token that is used or cancelled", "error", err)
 		}
 		before = now.Tokens
 	}

@@ -34,8 +34,8 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 // status returns the status, and the hidden and shelved alarms that it leaves out. It sends no request.
 func (b *Backend) status() (api.Status, []api.Alarm) {
 	agent, leader := b.Loop.Snapshot(), b.Raft.Leader()
-	view, state := agent.Summary(clock.Now()), agent.State()
-	hosts, guests := statusLists(state, view, b.Cluster.LastContacts(leader))
+	summary, state := agent.Summary(clock.Now()), agent.State()
+	hosts, guests := statusLists(state, summary, b.Cluster.LastContacts(leader))
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
 	reports := b.Alarms.Reports()
@@ -73,7 +73,7 @@ func (b *Backend) status() (api.Status, []api.Alarm) {
 		Leader:         leader,
 		AtMs:           time.Now().UnixMilli(),
 		Index:          state.Index,
-		LeaseLeftS:     view.LeaseLeft.Seconds(),
+		LeaseLeftS:     summary.LeaseLeft.Seconds(),
 		FailoverDelayS: b.Loop.Snapshot().TimingBound().FailoverDelay().Seconds(),
 		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
 		Alarms:         alarms.Alarms,
@@ -92,7 +92,7 @@ func (b *Backend) status() (api.Status, []api.Alarm) {
 
 // statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.
 func statusLists(
-	state replicated.State, view agent.Summary, lastContacts map[string]float64,
+	state replicated.State, summary agent.Summary, lastContacts map[string]float64,
 ) ([]api.HostStatus, []api.Guest) {
 	hosts, guests := []api.HostStatus{}, []api.Guest{}
 	for _, h := range state.Hosts {
@@ -116,13 +116,13 @@ func statusLists(
 	}
 	sort.Slice(hosts, func(i, j int) bool { return hosts[i].Name < hosts[j].Name })
 	for _, g := range state.Guests {
-		guests = append(guests, guestLine(state, view, g))
+		guests = append(guests, guestLine(state, summary, g))
 	}
 	sort.Slice(guests, func(i, j int) bool { return guests[i].Name < guests[j].Name })
 	return hosts, guests
 }
 
-func guestLine(state replicated.State, view agent.Summary, g replicated.Guest) api.Guest {
+func guestLine(state replicated.State, summary agent.Summary, g replicated.Guest) api.Guest {
 	line := api.Guest{
 		Name:        g.Name,
 		WantRunning: g.WantRunning,
@@ -142,7 +142,7 @@ func guestLine(state replicated.State, view agent.Summary, g replicated.Guest) a
 		line.MayRun = append(line.MayRun, host)
 	}
 	slices.Sort(line.MayRun)
-	for _, c := range view.Instances {
+	for _, c := range summary.Instances {
 		if c.Guest == g.Name && !state.IsStandby(c.Guest, c.Epoch) {
 			line.LocalState = c.Status
 		}

@@ -36,7 +36,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 	}
 	add := replicated.AddToken{Role: replicated.Server, Replaces: r.Host}
 	if account, known := b.Config.Current().User(by.Name); known {
-		add.Account = pki.AccountMark(account)
+		add.Account = pki.AccountHash(account)
 	}
 	if r.Witness {
 		add.Role = replicated.Witness
@@ -122,8 +122,8 @@ func (b *Backend) newToken(role replicated.Role) (enrolment.Token, error) {
 // checkCreator refuses an unused token whose creator has since lost the account or its password. Otherwise a dismissed
 // engineer, or the thief of a laptop, would keep a way to become a server.
 func checkCreator(site config.Site, t replicated.Token) error {
-	account, _ := site.User(t.By.Name) // a missing account has another mark
-	if t.UsedBy != "" || t.Account == "" || t.Account == pki.AccountMark(account) {
+	account, _ := site.User(t.By.Name) // a missing account has another hash
+	if t.UsedBy != "" || t.Account == "" || t.Account == pki.AccountHash(account) {
 		return nil
 	}
 	return api.Refusef(replicated.NotAllowed,

@@ -84,8 +84,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // its instances.
 func (s *Supervisor) report() *api.GuestsReport {
 	a := s.Loop.Snapshot()
-	view := a.Summary(clock.Now())
-	if s.Config.Host(s.Self).Role != config.Server || !view.Listed {
+	summary := a.Summary(clock.Now())
+	if s.Config.Host(s.Self).Role != config.Server || !summary.Listed {
 		return nil
 	}
 	r, site := s.Streams.Report(), s.Config.Current()

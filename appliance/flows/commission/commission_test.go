@@ -198,12 +198,13 @@ func TestALongerWaitAlsoWaitsLongerForARecovery(t *testing.T) {
 	for wait, want := range map[time.Duration]string{DefaultWait: "a LAN is down", 10 * DefaultWait: ""} {
 		synctest.Test(t, func(t *testing.T) {
 			recovered := time.Now().Add(time.Minute)
-			got, err := Commissioner{Wait: wait, OnStep: func(api.Progress) {}}.await(t.Context(), func(context.Context) (l lack, _ error) {
-				if time.Now().Before(recovered) {
-					l.text = "a LAN is down"
-				}
-				return l, nil
-			})
+			got, err := Commissioner{Wait: wait, OnStep: func(api.Progress) {}}.await(t.Context(),
+				func(context.Context) (l lack, _ error) {
+					if time.Now().Before(recovered) {
+						l.text = "a LAN is down"
+					}
+					return l, nil
+				})
 			if got != want || err != nil {
 				t.Errorf("await() with a wait of %v = %q, %v; want %q", wait, got, err, want)
 			}

@@ -27,7 +27,7 @@ func (s Selection) check(drills []api.DrillRequest) error {
 	for _, entry := range slices.Concat(s.Only, s.Skip) {
 		if !slices.Contains(kinds, entry) &&
 			!slices.ContainsFunc(drills, func(d api.DrillRequest) bool { return matches(entry, d) }) {
-			return api.Misuse("commission: the site has no drill %.80q: pass KIND, KIND:GUEST or KIND:SERVER; "+
+			return api.Misuse("site commission: the site has no drill %.80q: pass KIND, KIND:GUEST or KIND:SERVER; "+
 				"the kinds are %s", entry, strings.Join(kinds, ", "))
 		}
 	}

@@ -52,7 +52,8 @@ func lackOf(s api.Status) (l lack) {
 	return l
 }
 
-// await polls until nothing is lacking, and returns "". If its patience or c.Wait ends first, it returns what is lacking.
+// await polls until nothing is lacking, and returns "". If its patience or c.Wait ends first, it returns what is
+// lacking.
 func (c Commissioner) await(ctx context.Context, poll func(context.Context) (lack, error)) (string, error) {
 	began := time.Now()
 	for progress := began; ; {

@@ -204,8 +204,8 @@ func signingRequest(dir, host string) (string, error) {
 	return pki.Request(dir, host)
 }
 
-// offlineCertificate returns the content of Options.HostCertFile. Without that option, it saves the signing request, and
-// returns a refusal that describes the manual step.
+// offlineCertificate returns the content of Options.HostCertFile. Without that option, it saves the signing request,
+// and returns a refusal that describes the manual step.
 func (s Setup) offlineCertificate(dir, host, request string) ([]byte, error) {
 	if s.HostCertFile != "" {
 		return os.ReadFile(s.HostCertFile)

@@ -230,7 +230,8 @@ func (r *Run) All(ctx context.Context) error {
 	}
 }
 
-// waitLimit returns how long a step may wait: StepTimeout, plus the time that the moves of large guests get in addition.
+// waitLimit returns how long a step may wait: StepTimeout, plus the time that the moves of large guests get in
+// addition.
 func (r *Run) waitLimit() time.Duration {
 	limit := r.StepTimeout
 	for _, g := range r.Site.Guests {

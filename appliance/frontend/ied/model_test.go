@@ -35,7 +35,8 @@ func sampleView() api.View {
 	}}
 	for i, name := range []string{"host-a", "host-b", "witness"} {
 		role := []string{"server", "server", "witness"}[i]
-		v.Hosts = append(v.Hosts, api.HostStatus{Name: name, Number: i + 1, Role: replicated.Role(role), Service: "in-service"})
+		v.Hosts = append(v.Hosts, api.HostStatus{Name: name, Number: i + 1, Role: replicated.Role(role),
+			Service: "in-service"})
 		v.Health = append(v.Health, api.HostHealth{Host: name, Report: hardware.Report{State: hardware.OK}})
 	}
 	v.Guests = []api.Guest{sampleGuest(2), sampleGuest(13)}

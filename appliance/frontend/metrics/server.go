@@ -42,7 +42,7 @@ const (
 	// daemonTimeout bounds the daemon's check of a certificate.
 	daemonTimeout  = 3 * time.Second
 	maxHeaderBytes = 8 << 10
-	// maxPerCertificate is the number of connections that the holders of one certificate may have.
+	// maxPerCertificate is the number of connections that the clients with one certificate may have.
 	maxPerCertificate = 8
 )
 
@@ -106,7 +106,7 @@ func ParseToken(token string) (*x509.Certificate, error) {
 	return x509.ParseCertificate(der)
 }
 
-// connections limits the connections of each certificate, so that one holder cannot use up the process's files. A new
+// connections limits the connections of each certificate, so that one client cannot use up the process's files. A new
 // connection replaces the certificate's oldest connection, which may belong to a client that no longer exists.
 type connections struct {
 	mu   sync.Mutex

@@ -345,7 +345,8 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// FuzzAuthenticRequest encrypts and signs its input as a scoped PDU, which a mutation of a whole message never achieves.
+// FuzzAuthenticRequest encrypts and signs its input as a scoped PDU, which a mutation of a whole message never
+// achieves.
 func FuzzAuthenticRequest(f *testing.F) {
 	a := testAgent(f)
 	for _, kind := range []gosnmp.PDUType{gosnmp.GetRequest, gosnmp.GetNextRequest, gosnmp.GetBulkRequest, gosnmp.SetRequest} {

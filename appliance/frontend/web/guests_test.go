@@ -87,7 +87,8 @@ func TestPagesEscapeAllText(t *testing.T) {
 	respondWith(h, api.GetStatus, v.Status)
 	respondWith(h, api.GetVersions, api.Versions{Running: markup, UpdatingTo: markup})
 	serveRecords(h,
-		envelopeOf(t, evidence.Record{Number: 1, Kind: evidence.Drill, Text: markup, Reason: markup, Verdict: evidence.Failed}),
+		envelopeOf(t, evidence.Record{Number: 1, Kind: evidence.Drill, Text: markup, Reason: markup,
+			Verdict: evidence.Failed}),
 		envelopeOf(t, evidence.Record{Number: 2, Kind: evidence.Note, About: "host-a-abcd-1", Text: markup}))
 	respondWith(h, api.ListAudit, []api.HostTrail{{Host: markup, Error: markup,
 		Page: trail.Page{Entries: []trail.Entry{{

@@ -140,7 +140,8 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 		requests <- r
 		return api.Accepted{Operation: "main1-4", Text: "would move it"}, nil
 	})
-	api.Handle(h.mux, api.CancelOperation, func(_ context.Context, _ api.Caller, r api.CancelRequest) (api.Accepted, error) {
+	api.Handle(h.mux, api.CancelOperation, func(_ context.Context, _ api.Caller, r api.CancelRequest) (api.Accepted,
+		error) {
 		return api.Accepted{}, api.Refusef(replicated.TooLate, "move %s has already ended", r.ID)
 	})
 	api.Handle(h.mux, api.WatchOperation,

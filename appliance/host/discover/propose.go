@@ -97,7 +97,8 @@ func Propose(f Facts, o Options) Proposal {
 }
 
 // guestMemoryMiB leaves an eighth of the memory, and at least 1 GiB, for the host. Guests get two thirds of the rest,
-// because a move needs a cache of half of the guest's memory. A machine that is too small for that rule gives a quarter.
+// because a move needs a cache of half of the guest's memory. A machine that is too small for that rule gives a
+// quarter.
 func guestMemoryMiB(total int) int {
 	const step = 64
 	return max((total-max(1024, total/8))*2/3, total/4) / step * step
@@ -169,8 +170,8 @@ func (free *pool) near(peers []netip.Addr, o Options) Attachment {
 // assumedBits is the prefix length of a proposed address. The configuration has no prefix lengths.
 const assumedBits = 24
 
-// Following returns the addresses that Propose may give to a neighbour of an IPv4 address, best first. Probe them, so that
-// Propose skips the addresses in use.
+// Following returns the addresses that Propose may give to a neighbour of an IPv4 address, best first. Probe them, so
+// that Propose skips the addresses in use.
 func Following(a netip.Addr) (list []netip.Addr) {
 	const most = 16
 	if !a.Is4() {

@@ -41,8 +41,8 @@ type Listener struct {
 }
 
 // Listen accepts connections on each address ("ip:port", with a zone if link-local) from when the host has that
-// address until Close, and only through the interface that has it. It logs an address that cannot be used, and retries it forever. It returns an error only if
-// the list is empty or an address cannot be parsed.
+// address until Close, and only through the interface that has it. It logs an address that cannot be used, and retries
+// it forever. It returns an error only if the list is empty or an address cannot be parsed.
 func Listen(addresses []string, log *slog.Logger) (*Listener, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("listen: no address is given")

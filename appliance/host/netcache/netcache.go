@@ -53,7 +53,8 @@ func (c *Cache[T]) Get() (T, error) {
 	return value, err
 }
 
-// changed discards the queued announcements. It returns false only if there has certainly been none since the last call.
+// changed discards the queued announcements. It returns false only if there has certainly been none since the last
+// call.
 func (c *Cache[T]) changed() bool {
 	if !c.subscribed {
 		c.subscribed = c.subscribe() == nil // without a subscription, each Get reads the list

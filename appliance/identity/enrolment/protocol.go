@@ -51,7 +51,7 @@ type Request struct {
 	Certificate string `json:"certificate,omitempty"`
 }
 
-// Offer describes the site to the holder of a token.
+// Offer describes the site to a machine with a token.
 type Offer struct {
 	Release string `json:"release"`
 	// Local is the host file of the answering server.

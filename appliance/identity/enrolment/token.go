@@ -124,7 +124,7 @@ func (t Token) key() ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// Hash returns what the site stores. It is enough to recognise a request of the token's holder, but not to make one.
+// Hash returns what the site stores. It is enough to recognise a request of the token's owner, but not to make one.
 func (t Token) Hash() string { return hashOf(t.key().Public().(ed25519.PublicKey)) }
 
 func hashOf(b []byte) string {

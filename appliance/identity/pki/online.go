@@ -34,7 +34,7 @@ const maxSuccessions = 4
 
 // The organisation in a host's certificate states whether the host may have the CA's key. The Raft log cannot decide
 // that, because a witness can become the leader and write any entry.
-const serverMark, witnessMark = "server", "witness"
+const serverLabel, witnessLabel = "server", "witness"
 
 // ErrNoKey means that this host cannot issue certificates.
 var ErrNoKey = errors.New("this host does not have the key of the site's CA: it is a witness, " +
@@ -201,21 +201,21 @@ func (o Online) IssueHost(request []byte, name string, server bool) ([]byte, err
 	if err := config.HostName(name); err != nil {
 		return nil, fmt.Errorf("issue a host's certificate: invalid host name: %w", err)
 	}
-	subject := pkix.Name{CommonName: name, OrganizationalUnit: []string{HostRole}, Organization: []string{witnessMark}}
+	subject := pkix.Name{CommonName: name, OrganizationalUnit: []string{HostRole}, Organization: []string{witnessLabel}}
 	if server {
-		subject.Organization = []string{serverMark}
+		subject.Organization = []string{serverLabel}
 	}
 	return o.issue(request, subject, hostLifetime)
 }
 
 // IsServer reports whether an online CA has issued a certificate to a server.
 func IsServer(c *x509.Certificate) bool {
-	return RoleOf(c) == HostRole && slices.Equal(c.Subject.Organization, []string{serverMark})
+	return RoleOf(c) == HostRole && slices.Equal(c.Subject.Organization, []string{serverLabel})
 }
 
 // Renews reports whether a host's certificate is from an online CA, and so is renewed automatically.
 func Renews(c *x509.Certificate) bool {
-	return IsServer(c) || RoleOf(c) == HostRole && slices.Equal(c.Subject.Organization, []string{witnessMark})
+	return IsServer(c) || RoleOf(c) == HostRole && slices.Equal(c.Subject.Organization, []string{witnessLabel})
 }
 
 // IssueLogin returns the certificate of a user who has proved the account's password. The certificate counts only as
@@ -230,7 +230,7 @@ func (o Online) IssueLogin(request []byte, account config.User) ([]byte, error) 
 			"check its role, and run `bumpless user passwd %[1]s` as ENGINEER or on a server", account.Name)
 	}
 	return o.issue(request, pkix.Name{
-		CommonName: account.Name, OrganizationalUnit: []string{account.Role}, Organization: []string{AccountMark(account)},
+		CommonName: account.Name, OrganizationalUnit: []string{account.Role}, Organization: []string{AccountHash(account)},
 	}, loginLifetime)
 }
 
@@ -289,8 +289,8 @@ func (t Trust) Signed(u config.User) bool {
 
 const loginPrefix = "login "
 
-// AccountMark identifies an account with its role and its password. It reveals nothing, because the salt is secret.
-func AccountMark(u config.User) string {
+// AccountHash identifies an account with its role and its password. It reveals nothing, because the salt is secret.
+func AccountHash(u config.User) string {
 	sum := sha256.Sum256(accountBytes(u))
 	return loginPrefix + hex.EncodeToString(sum[:16])
 }
@@ -306,7 +306,7 @@ func CheckLogin(c *x509.Certificate, site config.Site) error {
 	if !IsLogin(c) {
 		return nil
 	}
-	if account, known := site.User(c.Subject.CommonName); !known || AccountMark(account) != c.Subject.Organization[0] {
+	if account, known := site.User(c.Subject.CommonName); !known || AccountHash(account) != c.Subject.Organization[0] {
 		return fmt.Errorf("the account %s was removed, or its password or role has changed: "+
 			"run `bumpless user login` again",
 			c.Subject.CommonName)

@@ -66,8 +66,8 @@ func compareAge(a, b *x509.Certificate) int {
 	return cmp.Or(cmp.Compare(generation(a), generation(b)), bytes.Compare(a.RawTBSCertificate, b.RawTBSCertificate))
 }
 
-// SameCA reports whether two certificates describe the same CA. It ignores their signatures, because anybody can turn an
-// ECDSA signature into a second valid signature.
+// SameCA reports whether two certificates describe the same CA. It ignores their signatures, because anybody can turn
+// an ECDSA signature into a second valid signature.
 func SameCA(a, b *x509.Certificate) bool { return a != nil && b != nil && compareAge(a, b) == 0 }
 
 // LoadTrust reads the TrustFile in dir.

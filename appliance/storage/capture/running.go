@@ -67,8 +67,8 @@ type Capture struct {
 	closed  sync.Once
 }
 
-// Open creates a Capture, which the caller must close. A disk's scratch file has no name, and is on the file system of its
-// image, or of scratchDir if the disk is no file.
+// Open creates a Capture, which the caller must close. A disk's scratch file has no name, and is on the file system of
+// its image, or of scratchDir if the disk is no file.
 func (c Instance) Open(ctx context.Context, scratchDir string) (_ *Capture, err error) {
 	if _, busy := inUse.LoadOrStore(c.Monitor, true); busy {
 		return nil, ErrBusy

@@ -209,7 +209,8 @@ func (i Image) KeepOpen() (release func()) {
 // An image with only earlier data keeps its content, its generation and its completeness. The caller must keep an undo
 // file while it overwrites a complete image. An image that may have other data is set aside. If there is then no image,
 // Receive creates an empty, incomplete one with the qemu-img at tool, and returns created = true. Receive never changes
-// the current data, or a file without a mark. It takes a block device without a mark only if that has nothing but zeros.
+// the current data, or a file without a mark. It takes a block device without a mark only if that has nothing but
+// zeros.
 func (i Image) Receive(ctx context.Context, w Want, tool string) (release func(), created bool, err error) {
 	if err := i.store.mayWrite(i.Path); err != nil {
 		return nil, false, err

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostMiB is the minimum memory that the host itself needs for the kernel, the daemon and a migration process.
+// hostMiB is the minimum memory that the host itself needs for the kernel, the daemon and a migrator.
 const hostMiB = 512
 
 func (m *machine) checkMemory(context.Context) []Finding {

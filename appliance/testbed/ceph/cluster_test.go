@@ -125,11 +125,12 @@ func (s *site) move(to string) (last api.Progress) {
 	defer cancel()
 	accepted, err := api.Move.Call(ctx, s.Client(to), api.MoveRequest{Guest: guest, To: to})
 	must(s.T, err)
-	must(s.T, api.WatchOperation.Call(ctx, s.Client(to), api.OperationRequest{ID: accepted.Operation}, func(p api.Progress) {
-		if p.Outcome != "" {
-			last = p
-		}
-	}))
+	must(s.T, api.WatchOperation.Call(ctx, s.Client(to), api.OperationRequest{ID: accepted.Operation},
+		func(p api.Progress) {
+			if p.Outcome != "" {
+				last = p
+			}
+		}))
 	return last
 }
 

@@ -10,7 +10,7 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// Migrator is a running migration process (`bumpless migrator ROLE`), which the caller controls as the daemon would.
+// Migrator is a running process of `bumpless migrator ROLE`, which the caller controls as the daemon would.
 type Migrator struct {
 	*supervise.Migrator
 
@@ -18,7 +18,7 @@ type Migrator struct {
 	addresses chan []string // receives the addresses on which a destination listens
 }
 
-// StartMigrator starts a migration process in the host's network, with its log in dir. It passes each event of the
+// StartMigrator starts a migrator in the host's network, with its log in dir. It passes each event of the
 // process to the callback saw, which must not block.
 func (p *Pair) StartMigrator(host, role, dir string, config any, saw func(migratorapi.Event)) (*Migrator, error) {
 	g, err := p.spawn(host, role, dir)

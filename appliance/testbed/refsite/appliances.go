@@ -120,7 +120,7 @@ func (a *Appliances) form(ctx context.Context) error {
 	}
 	for i, join := range []struct{ host, flags string }{{HostB, memory}, {Witness, " --witness"}} {
 		s.Secrets = append(s.Secrets, tokens[i][1])
-		s.announce("%s> join TOKEN%s", join.host, join.flags)
+		s.announce("%s> site join TOKEN%s", join.host, join.flags)
 		if _, err := a.setUp(join.host, "site join "+tokens[i][1]+join.flags); err != nil {
 			return err
 		}
@@ -128,7 +128,8 @@ func (a *Appliances) form(ctx context.Context) error {
 	return s.logIn(ctx, fingerprint.FindString(output))
 }
 
-// setUp runs `site create` or `site join`, accepts all proposals, enters the engineer's password, and returns the output.
+// setUp runs `site create` or `site join`, accepts all proposals, enters the engineer's password, and returns the
+// output.
 func (a *Appliances) setUp(host, command string) (output string, err error) {
 	const asksPassword = "assword: " // also in "Repeat password: "
 	m := a.machine(host)

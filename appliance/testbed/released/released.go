@@ -4,7 +4,8 @@
 // of a new release. Never change the folder of a published release: if its test fails, hosts that run that release
 // cannot be updated.
 //
-// A format's test is named TestReleasedFormat*, and calls Check. It is in this package unless it needs unexported names.
+// A format's test is named TestReleasedFormat*, and calls Check. It is in this package unless it needs unexported
+// names.
 package released
 
 import (

@@ -100,8 +100,8 @@ func (p *Page) Alarms(ctx context.Context) (alarms []PageAlarm, err error) {
 	return alarms, err
 }
 
-// Follow holds the event stream of a page open, as a browser does, and calls onEvent for each event. It returns nil when
-// ctx ends, and an error if the stream ends first.
+// Follow holds the event stream of a page open, as a browser does, and calls onEvent for each event. It returns nil
+// when ctx ends, and an error if the stream ends first.
 func (p *Page) Follow(ctx context.Context, path string, onEvent func(fresh bool)) error {
 	body, err := p.send(ctx, http.MethodGet, path, "", "text/event-stream")
 	if err != nil {

@@ -127,13 +127,13 @@ func (h *Host) await(ctx context.Context) error {
 	}
 }
 
-// statusMark separates a command's output from its exit status.
-const statusMark = "\nexit status "
+// statusPrefix separates a command's output from its exit status.
+const statusPrefix = "\nexit status "
 
 // Run runs a shell command in dom0 and returns its combined standard output and standard error.
 func (h *Host) Run(ctx context.Context, command string) (string, error) {
-	mark := strings.ReplaceAll(statusMark, "\n", `\n`)
-	c, err := h.Open(ctx, "{ "+command+"\n} 2>&1 </dev/null; printf '"+mark+"%d' $?")
+	prefix := strings.ReplaceAll(statusPrefix, "\n", `\n`)
+	c, err := h.Open(ctx, "{ "+command+"\n} 2>&1 </dev/null; printf '"+prefix+"%d' $?")
 	if err != nil {
 		return "", err
 	}
@@ -144,11 +144,11 @@ func (h *Host) Run(ctx context.Context, command string) (string, error) {
 	if err != nil {
 		return string(all), fmt.Errorf("host %s: %s: %w", h.Name, command, errors.Join(ctx.Err(), err))
 	}
-	at := bytes.LastIndex(all, []byte(statusMark))
+	at := bytes.LastIndex(all, []byte(statusPrefix))
 	if at < 0 {
 		return string(all), fmt.Errorf("host %s: %s: the connection was lost", h.Name, command)
 	}
-	out, status := string(all[:at]), string(all[at+len(statusMark):])
+	out, status := string(all[:at]), string(all[at+len(statusPrefix):])
 	if status != "0" {
 		return out, fmt.Errorf("host %s: %s: exit status %s: %s", h.Name, command, status, strings.TrimSpace(out))
 	}

@@ -60,7 +60,9 @@ func (h *Host) StartMigrator(ctx context.Context, role, dir string, config any) 
 
 // Await returns the first event that match accepts, or an error if the migrator finishes first.
 // It calls onEvent, unless nil, for every event.
-func (g *Migrator) Await(onEvent func(migratorapi.Event), match func(migratorapi.Event) bool) (migratorapi.Event, error) {
+func (g *Migrator) Await(
+	onEvent func(migratorapi.Event), match func(migratorapi.Event) bool,
+) (migratorapi.Event, error) {
 	for {
 		var e migratorapi.Event
 		if err := g.events.Decode(&e); err != nil {

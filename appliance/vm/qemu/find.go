@@ -17,7 +17,7 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	records, err := r.recordedProcesses()
+	started, err := r.recordedProcesses()
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
@@ -27,7 +27,7 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 		if err != nil {
 			continue
 		}
-		c, ok, err := r.instanceOf(pid, records)
+		c, ok, err := r.instanceOf(pid, started)
 		if err != nil {
 			return nil, fmt.Errorf("look for guests: %w", err)
 		}
@@ -38,19 +38,19 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 	return instances, nil
 }
 
-// instanceOf returns the instance that process pid runs, and whether it is one of this Runner's instances. records is
+// instanceOf returns the instance that process pid runs, and whether it is one of this Runner's instances. started is
 // the result of recordedProcesses. If the process cannot be inspected, for example for lack of file descriptors,
 // instanceOf returns an error. Ignoring it could let a guest start twice.
 //
 // Every process chooses its own command line, so the command line neither makes nor unmakes an instance. The process
 // that the instance's directory names is always an instance. Another process is an instance only if root has started it
-// for that instance: the daemon may have died before it wrote the record, or QEMU may be the child of a script.
-func (r *Runner) instanceOf(pid int, records map[string]process) (c vm.Instance, ok bool, err error) {
+// for that instance: the daemon may have died before it recorded it, or QEMU may be the child of a script.
+func (r *Runner) instanceOf(pid int, started map[string]process) (c vm.Instance, ok bool, err error) {
 	line, err := os.ReadFile(r.procFile(pid, "cmdline"))
 	words := strings.Split(string(line), "\x00")
 	var dir string
 	if err == nil {
-		dir, err = r.directoryOf(pid, words, records)
+		dir, err = r.directoryOf(pid, words, started)
 	}
 	guest, epoch, ok := vm.ParseDir(dir)
 	switch {
@@ -69,8 +69,8 @@ func (r *Runner) instanceOf(pid int, records map[string]process) (c vm.Instance,
 }
 
 // directoryOf returns the name of the directory of the instance that the process runs, or "".
-func (r *Runner) directoryOf(pid int, words []string, records map[string]process) (string, error) {
-	for dir, p := range records {
+func (r *Runner) directoryOf(pid int, words []string, started map[string]process) (string, error) {
+	for dir, p := range started {
 		if p.pid != pid {
 			continue
 		}
@@ -86,7 +86,7 @@ func (r *Runner) directoryOf(pid int, words []string, records map[string]process
 		return "", nil
 	}
 	dir, _, _ := strings.Cut(words[i][len(prefix):], "/")
-	if p, recorded := records[dir]; recorded {
+	if p, recorded := started[dir]; recorded {
 		// The recorded process leads a session, and only its descendants can be in that session.
 		if s, err := r.stat(pid); err != nil || s.session != p.pid {
 			return "", err

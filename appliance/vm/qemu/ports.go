@@ -11,8 +11,8 @@ import (
 
 // virtioNet is the virtio network device, with VIRTIO_NET_F_GUEST_ANNOUNCE disabled to avoid a QEMU crash. With that
 // feature, QEMU frees the device's announcement timer when it loads a guest with announce-rounds 0. The next device
-// reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. After a move, the migration
-// process announces the guest's new location to the switches with QEMU's `announce-self`, which does not need the
+// reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. After a move, the migrator
+// announces the guest's new location to the switches with QEMU's `announce-self`, which does not need the
 // feature.
 //
 // The device has no VLAN filter (ctrl_vlan). The filter would drop priority-tagged GOOSE and Sampled Values, unless the

@@ -232,7 +232,7 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	}
 	a = slices.Concat(a, userArguments(s, child.CanChangeUser()), identityArguments(s), chipsetArguments(s))
 	if s.CPUs == config.CPUsRealtime && incoming {
-		// "on" would allocate all memory before the move can begin. The migration process has it allocated meanwhile.
+		// "on" would allocate all memory before the move can begin. The migrator has it allocated meanwhile.
 		a = append(a, "-overcommit", "mem-lock=on-fault")
 	} else if s.CPUs == config.CPUsRealtime {
 		a = append(a, "-overcommit", "mem-lock=on")

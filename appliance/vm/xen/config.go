@@ -87,9 +87,9 @@ func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 
 // quote quotes text for xl.cfg. It uses no escape sequences, because xl versions interpret them differently.
 func quote(text string) (string, error) {
-	for _, mark := range []string{`"`, "'"} {
-		if !strings.ContainsAny(text, mark+"\\\n\r") {
-			return mark + text + mark, nil
+	for _, delimiter := range []string{`"`, "'"} {
+		if !strings.ContainsAny(text, delimiter+"\\\n\r") {
+			return delimiter + text + delimiter, nil
 		}
 	}
 	return `""`, fmt.Errorf(

@@ -20,7 +20,7 @@ func (r *Runner) Domain(name string, epoch uint64) (domain string, interfaces []
 	return domainName(name, epoch), interfaces
 }
 
-// await prepares an instance that will receive a move, by creating its directory. The migration process later runs xl
+// await prepares an instance that will receive a move, by creating its directory. The migrator later runs xl
 // to create the domain. Until then only the directory represents the instance.
 func (r *Runner) await(name string, epoch uint64, spec vm.Spec) error {
 	if err := r.makeDir(name, epoch, spec); err != nil {

@@ -197,7 +197,7 @@ vif = ["mac=52:54:00:00:00:01,bridge=br-bus,vifname=tap1"]
 	}
 }
 
-// For an instance that receives a move, Start creates no domain. The xl that the migration process runs creates it
+// For an instance that receives a move, Start creates no domain. The xl that the migrator runs creates it
 // later.
 func TestIncomingIsFoundWithoutDomain(t *testing.T) {
 	r, dir := testRunner(t)

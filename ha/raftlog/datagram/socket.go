@@ -11,8 +11,8 @@ import (
 
 // Socket is a UDP socket for heartbeats and leases.
 //
-// It drops a packet if its send buffer is full. The buffer fills while the kernel cannot resolve the peer's MAC address,
-// and waiting for it would hold up the other paths.
+// It drops a packet if its send buffer is full. The buffer fills while the kernel cannot resolve the peer's MAC
+// address, and waiting for it would hold up the other paths.
 //
 // Its system calls never block, so they bypass Go's scheduler. An ordinary system call of an idle process wakes the
 // runtime's monitor thread, which then polls every 20 µs and costs more CPU time than the packet.

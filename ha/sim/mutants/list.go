@@ -82,7 +82,7 @@ var mutants = []mutant{
 		"= g.Replica.Generation, former",
 		"= 0, former",
 		"an acknowledged write is lost"},
-	{"the image that use-replica gives up is not set aside", "ha/replicated/replica.go",
+	{"the image that a restore gives up is not set aside", "ha/replicated/replica.go",
 		"\tg.Disks.abandon(0)\n",
 		"\tg.Disks.Issued++\n",
 		"an image with acknowledged writes is overwritten"},

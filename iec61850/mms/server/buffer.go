@@ -45,8 +45,8 @@ func (e entry) size() int {
 	return size
 }
 
-// buffer holds the entries of a block. A buffered block also keeps the entries that it has sent, because only the client
-// knows which of them have arrived.
+// buffer holds the entries of a block. A buffered block also keeps the entries that it has sent, because only the
+// client knows which of them have arrived.
 type buffer struct {
 	pending                  []item // changes that wait for the end of BufTm
 	pendingTimer, cycleTimer *time.Timer

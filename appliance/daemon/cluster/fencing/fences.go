@@ -297,14 +297,14 @@ func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	})
 }
 
-// fencedMark returns the path of a file that exists while a host is switched off by this daemon. The file lets the
+// fencedFile returns the path of a file that exists while a host is switched off by this daemon. The file lets the
 // next daemon switch the host on again after a restart or reboot.
-func (fs *Fences) fencedMark(host string) string {
+func (fs *Fences) fencedFile(host string) string {
 	return filepath.Join(fs.Config.Current().StateDir, "fenced-"+host)
 }
 
 func (fs *Fences) forgetFenced(host string) {
-	if err := os.Remove(fs.fencedMark(host)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(fs.fencedFile(host)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		fs.Log.Warn("cannot remove the marker file of a fenced host", "host", host, "error", err)
 	}
 }
@@ -312,7 +312,7 @@ func (fs *Fences) forgetFenced(host string) {
 // restore notifies the agent of the hosts that a previous daemon left switched off.
 func (fs *Fences) restore(ctx context.Context) {
 	for host := range fs.devices() {
-		if _, err := os.Stat(fs.fencedMark(host)); err == nil {
+		if _, err := os.Stat(fs.fencedFile(host)); err == nil {
 			fs.Loop.Post(ctx, agent.FenceResult{Host: host, Restore: true})
 		}
 	}
@@ -340,7 +340,7 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevi
 	if d.host.Fence.StayOff {
 		return nil
 	}
-	if err := os.WriteFile(fs.fencedMark(a.Host), nil, 0o600); err != nil {
+	if err := os.WriteFile(fs.fencedFile(a.Host), nil, 0o600); err != nil {
 		fs.Log.Warn("cannot write the fence marker file; the fenced host will stay off if this daemon restarts first",
 			"host", a.Host, "error",
 			err)

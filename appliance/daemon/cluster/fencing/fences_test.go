@@ -172,7 +172,7 @@ func TestNextDaemonSwitchesFencedHostOn(t *testing.T) {
 	if fs.restore(t.Context()); len(fs.postedEvents()) != 0 {
 		t.Error("restore() posted an event although no host was switched off")
 	}
-	if err := os.WriteFile(fs.fencedMark("host-b"), nil, 0o600); err != nil {
+	if err := os.WriteFile(fs.fencedFile("host-b"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	fs.restore(t.Context())

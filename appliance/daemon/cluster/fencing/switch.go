@@ -25,7 +25,7 @@ func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 		fs.forgetFenced(host)
 		return nil
 	}
-	if err := os.WriteFile(fs.fencedMark(host), nil, 0o600); err != nil {
+	if err := os.WriteFile(fs.fencedFile(host), nil, 0o600); err != nil {
 		return fmt.Errorf("host %s was not switched off: cannot write the marker file for switching it on again: %w",
 			host, err)
 	}

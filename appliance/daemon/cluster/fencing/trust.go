@@ -102,7 +102,8 @@ func (fs *Fences) learn(d *fenceDevice, change func(*trust)) {
 	}
 }
 
-// verify compares the device with its host, right after the device has read power. It reports whether the host answered.
+// verify compares the device with its host, right after the device has read power. It reports whether the host
+// answered.
 func (fs *Fences) verify(ctx context.Context, d *fenceDevice, power fence.Power) bool {
 	ctx, cancel := context.WithTimeout(ctx, readPowerTimeout)
 	defer cancel()

@@ -120,14 +120,14 @@ func (fs *Fences) Sleep() error {
 
 // maySleep checks locally that this host may be switched off, instead of relying on the leader's request.
 func (fs *Fences) maySleep() error {
-	state, view := fs.Loop.State(), fs.Loop.Summary()
+	state, summary := fs.Loop.State(), fs.Loop.Summary()
 	switch h := state.Hosts[fs.Self]; {
 	case h.Sleep != plan.Emptying && h.Sleep != plan.Asleep: // the local state may lag behind the leader's
 		return errors.New("the leader has not selected it for power saving")
-	case view.Leader:
+	case summary.Leader:
 		return errors.New("it is the leader")
-	case len(view.Instances) > 0:
-		return fmt.Errorf("guest %s runs here", view.Instances[0].Guest)
+	case len(summary.Instances) > 0:
+		return fmt.Errorf("guest %s runs here", summary.Instances[0].Guest)
 	}
 	mac := fs.wakeMAC(fs.Self)
 	if mac == nil {

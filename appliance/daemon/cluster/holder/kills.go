@@ -17,7 +17,7 @@ func recordKill(runDir, guest string, epoch uint64) error {
 	return os.WriteFile(filepath.Join(runDir, fmt.Sprint(killPrefix, epoch, ".", guest)), nil, 0o600)
 }
 
-// TakeKills returns the value for agent.GuestsObserved.Killed, and deletes the records of these kills. The result is
+// TakeKills returns the value for agent.GuestsObserved.Killed, and deletes the files of these kills. The result is
 // valid even together with an error.
 func TakeKills(runDir string) (map[string]uint64, error) {
 	files, err := os.ReadDir(runDir)

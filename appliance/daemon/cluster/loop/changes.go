@@ -60,7 +60,7 @@ func (l *Loop) Changed() <-chan struct{} {
 	return l.changed
 }
 
-// announce wakes every Wait if the view differs from the last announced view. l.mu must be held.
+// announce wakes every Wait if the summary differs from the last announced summary. l.mu must be held.
 func (l *Loop) announce(v agent.Summary) {
 	if last := l.announced; v.Index == last.Index && v.Leased == last.Leased && v.CaughtUp == last.CaughtUp &&
 		v.Leader == last.Leader && slices.Equal(v.Instances, last.Instances) {

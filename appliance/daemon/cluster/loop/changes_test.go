@@ -16,8 +16,8 @@ func TestWaitMissesNoChangeAndIgnoresRepeats(t *testing.T) {
 		wait := l.NewWait()
 		running := []agent.Observed{{Guest: "prot1", Status: agent.Running}}
 		for _, tt := range []struct {
-			view agent.Summary
-			want time.Duration
+			summary agent.Summary
+			want    time.Duration
 		}{
 			{agent.Summary{Index: 1}, 0},
 			{agent.Summary{Index: 1, LeaseLeft: time.Second}, time.Second},
@@ -25,10 +25,10 @@ func TestWaitMissesNoChangeAndIgnoresRepeats(t *testing.T) {
 			{agent.Summary{Index: 1, Instances: running, Leased: true}, 0},
 			{agent.Summary{Index: 1, Instances: running, Leased: true}, time.Second},
 		} {
-			l.announce(tt.view)
+			l.announce(tt.summary)
 			began := time.Now()
 			if ok := wait(t.Context(), time.Second); !ok || time.Since(began) != tt.want {
-				t.Errorf("after %+v, wait() = %v after %v; want true after %v", tt.view, ok, time.Since(began), tt.want)
+				t.Errorf("after %+v, wait() = %v after %v; want true after %v", tt.summary, ok, time.Since(began), tt.want)
 			}
 		}
 	})

@@ -68,7 +68,7 @@ func (l *Loop) Next(ctx context.Context, tick <-chan time.Time) agent.Event {
 	}
 }
 
-// Snapshot returns the Agent as of the last event, for status and explain.
+// Snapshot returns the Agent as of the last event, for `status` and `guest show`.
 func (l *Loop) Snapshot() agent.Agent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +78,7 @@ func (l *Loop) Snapshot() agent.Agent {
 // State returns the cluster state as of the last event.
 func (l *Loop) State() replicated.State { return l.Snapshot().State() }
 
-// Summary returns the agent's current view of this host, such as its lease and its instances.
+// Summary returns the agent's current summary of this host, such as its lease and its instances.
 func (l *Loop) Summary() agent.Summary { return l.Snapshot().Summary(clock.Now()) }
 
 // Guests returns the instances on this host without the standbys. A standby holds memory, ports and files, but it is

@@ -148,7 +148,8 @@ func (s *Store) saved() config.Saved {
 }
 
 // Follow publishes the configuration of state if it has changed and a server has signed it. Call it with each new
-// state, from one goroutine, and act only on the state that it returns; see Store.screen. It does not wait for the disk.
+// state, from one goroutine, and act only on the state that it returns; see Store.screen. It does not wait for the
+// disk.
 func (s *Store) Follow(state replicated.State) replicated.State {
 	v := version{state.Site.ID, state.Config.Revision, state.Config.Seal, textsOf(state)}
 	running := map[string]string{}

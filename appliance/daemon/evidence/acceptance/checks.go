@@ -49,7 +49,8 @@ func (f facts) site() []evidence.Check {
 		})
 	}
 	for _, note := range s.Notes {
-		list = append(list, evidence.Check{Topic: evidence.TopicSite, Subject: "note", Result: evidence.CheckRemark, Text: note})
+		list = append(list, evidence.Check{Topic: evidence.TopicSite, Subject: "note", Result: evidence.CheckRemark,
+			Text: note})
 	}
 	return list
 }
@@ -101,7 +102,8 @@ func (f facts) omitted() (list []evidence.Check) {
 		if slices.ContainsFunc(f.drills, func(c evidence.Check) bool { return c.Subject == d.Name() }) {
 			continue
 		}
-		c := evidence.Check{Topic: evidence.TopicDrill, Subject: d.Name(), Result: evidence.CheckNotMeasured, Text: "it has no record"}
+		c := evidence.Check{Topic: evidence.TopicDrill, Subject: d.Name(), Result: evidence.CheckNotMeasured,
+			Text: "it has no record"}
 		for _, o := range f.request.Omitted {
 			if o.Drill != d.Name() {
 				continue
@@ -132,13 +134,15 @@ func (f facts) standingAlarms() (list []evidence.Check) {
 		})
 	}
 	if len(list) == 0 {
-		return []evidence.Check{{Topic: evidence.TopicAlarm, Subject: "list", Result: evidence.CheckPassed, Text: "no alarm stands"}}
+		return []evidence.Check{{Topic: evidence.TopicAlarm, Subject: "list", Result: evidence.CheckPassed,
+			Text: "no alarm stands"}}
 	}
 	return list
 }
 
 var severityResults = map[api.Severity]evidence.CheckResult{
-	api.SeverityOK: evidence.CheckPassed, api.SeverityWarning: evidence.CheckRemark, api.SeverityCritical: evidence.CheckFailed,
+	api.SeverityOK: evidence.CheckPassed, api.SeverityWarning: evidence.CheckRemark,
+	api.SeverityCritical: evidence.CheckFailed,
 }
 
 func (f facts) findings() (list []evidence.Check) {

@@ -19,7 +19,8 @@ func healthy() facts {
 			Guests:     []api.Guest{{Name: "main1", WantRunning: true, Condition: api.ConditionAble}},
 		},
 		doctor: []api.DoctorReport{{Findings: []api.Finding{{Severity: api.SeverityOK}}}},
-		drills: []evidence.Check{{Topic: evidence.TopicDrill, Subject: "failover main1", Result: evidence.CheckPassed, Record: "r"}},
+		drills: []evidence.Check{{Topic: evidence.TopicDrill, Subject: "failover main1", Result: evidence.CheckPassed,
+			Record: "r"}},
 	}
 }
 
@@ -64,7 +65,8 @@ func TestVerdict(t *testing.T) {
 			"a silent guest":               func(f *facts) { f.status.Guests[0].Condition = api.ConditionSilent },
 			"no redundancy":                func(f *facts) { f.status.Redundancy = api.Redundancy{} },
 			"a failed drill that the client calls skipped": func(f *facts) {
-				f.drills = append(f.drills, evidence.Check{Topic: evidence.TopicDrill, Subject: "move main1", Result: evidence.CheckFailed})
+				f.drills = append(f.drills, evidence.Check{Topic: evidence.TopicDrill, Subject: "move main1",
+					Result: evidence.CheckFailed})
 			},
 		},
 	} {

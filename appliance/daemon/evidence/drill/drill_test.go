@@ -99,7 +99,7 @@ func (s site) Write(ctx context.Context, d evidence.Draft) (evidence.Record, err
 	return s.sign(ctx, s, d)
 }
 
-// sign completes a draft audit record with the measurements of from, as the real recorder does.
+// sign completes a draft signed record with the measurements of from, as the real recorder does.
 func (f *fakeSite) sign(ctx context.Context, from Site, d evidence.Draft) (evidence.Record, error) {
 	d.ID = "w-abcd-1"
 	d.Hosts, d.Measured = from.Measurements(ctx, time.Since(d.Since), d.Guests)

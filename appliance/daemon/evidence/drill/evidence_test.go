@@ -111,7 +111,7 @@ func (s *bootingSite) Write(ctx context.Context, d evidence.Draft) (evidence.Rec
 	return s.sign(ctx, s, d)
 }
 
-// drillOn runs a drill on a bootingSite. It checks that the user sees the same verdict as the signed audit record has.
+// drillOn runs a drill on a bootingSite. It checks that the user sees the same verdict as the signed signed record has.
 func drillOn(t *testing.T, s *bootingSite, kind string) (r evidence.Record) {
 	s.Paths = []api.HostPaths{paths("a", 0, 0), paths("b", 0, 0)}
 	request := api.DrillRequest{Kind: kind, Target: "a", Force: true}

@@ -87,7 +87,8 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Operation, g.Name, to, last.Outcome, last.Reason)
 	}
 	clock.Pause(ctx, settleTime)
-	r := evidence.Record{Outcome: last.Outcome, Limits: evidence.WithinBudget(g.Name, g.BudgetMs), Stops: []evidence.Stop{stop}}
+	r := evidence.Record{Outcome: last.Outcome, Limits: evidence.WithinBudget(g.Name, g.BudgetMs),
+		Stops: []evidence.Stop{stop}}
 	r.Hosts, r.Measured = d.Measurements(ctx, time.Since(began), []string{g.Name})
 	r = r.Evaluate()
 	if blackout := r.Limits[0]; blackout.By != "" && blackout.Measured == nil {

@@ -24,7 +24,7 @@ const (
 	powerRetryDelay = 5 * time.Second
 )
 
-// End finishes a drill whose host or daemon has failed. It undoes the injected fault and writes the audit record.
+// End finishes a drill whose host or daemon has failed. It undoes the injected fault and writes the signed record.
 // Guests stay where they are, because only the failed daemon knew where they ran before the drill.
 func (l Orphaned) End(ctx context.Context, s Site) error {
 	d := &drill{Site: s, by: l.By, onLine: func(api.Progress) {}}

@@ -61,7 +61,9 @@ func runningGuest(s api.Status, name string) (api.Guest, error) {
 
 // guestsOn returns the guests that run on the given server, or an error if there is no such server.
 func guestsOn(s api.Status, host string) (list []api.Guest, err error) {
-	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == replicated.Server }) {
+	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+		return h.Name == host && h.Role == replicated.Server
+	}) {
 		return nil, api.Refusef("not-found", "no server %.80q: see `bumpless status`", host)
 	}
 	for _, g := range s.Guests {

@@ -15,7 +15,8 @@ func TestAlarmsOf(t *testing.T) {
 		want   string
 	}{
 		{evidence.Record{Kind: evidence.Drill, Drill: "move main1", Verdict: evidence.Passed}, ""},
-		{evidence.Record{Kind: evidence.Drill, Drill: "move main1", Verdict: evidence.NotMeasured}, "drill.failed move main1"},
+		{evidence.Record{Kind: evidence.Drill, Drill: "move main1", Verdict: evidence.NotMeasured},
+			"drill.failed move main1"},
 		{evidence.Record{Kind: evidence.Move, Outcome: "moved", Limits: blackout(evidence.Passed)}, ""},
 		{evidence.Record{Kind: evidence.Move, Outcome: "moved", Limits: blackout(evidence.NotMeasured)}, ""},
 		{evidence.Record{Kind: evidence.Move, Outcome: "moved", Limits: blackout(evidence.Failed)}, "move.over-budget main1"},

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// progressTimeout is the timeout for fetching the progress lines of a finished move from its migration processes.
+	// progressTimeout is the timeout for fetching the progress lines of a finished move from its migrators.
 	progressTimeout = 10 * time.Second
 	// keptProgress is the number of moves in a progressCache.
 	keptProgress = 128
 )
 
-// progress is what the migration processes have reported of a finished move.
+// progress is what the migrators have reported of a finished move.
 type progress struct {
 	move    string
 	figures json.RawMessage // empty if the source has reported no statistics

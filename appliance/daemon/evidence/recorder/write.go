@@ -118,7 +118,9 @@ func (r *Recorder) Write(ctx context.Context, d evidence.Draft) (evidence.Record
 
 // signatures collects the signatures of this host and of every host whose measurement is used. It tries to get at
 // least two.
-func (r *Recorder) signatures(ctx context.Context, e evidence.Envelope, rec evidence.Record) (list []evidence.Signature) {
+func (r *Recorder) signatures(
+	ctx context.Context, e evidence.Envelope, rec evidence.Record,
+) (list []evidence.Signature) {
 	own, err := r.Signer.Sign(e)
 	if err != nil {
 		r.Log.Warn("cannot sign a record", "error", err)

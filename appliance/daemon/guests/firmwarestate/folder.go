@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	markFile    = "firmware.json"
-	markVersion = 1
-	asideDir    = "firmware-set-aside"
+	labelFile    = "firmware.json"
+	labelVersion = 1
+	asideDir     = "firmware-set-aside"
 	// maxAside is the number of states that are kept in asideDir. The oldest state is deleted first.
 	maxAside = 16
 )
 
-// mark is the content of markFile.
-type mark struct {
+// label is the content of labelFile.
+type label struct {
 	Version int `json:"version"`
 	replicated.FirmwareStamp
 	// Kept is the digest of the files when they were last equal to the cluster state.
@@ -37,25 +37,25 @@ func (f folder) path(names ...string) string {
 	return filepath.Join(string(f), filepath.Join(names...))
 }
 
-// readMark returns the zero mark if the folder has no valid one.
-func (f folder) readMark() (m mark, err error) {
-	b, err := os.ReadFile(f.path(markFile))
+// readLabel returns the zero label if the folder has no valid one.
+func (f folder) readLabel() (m label, err error) {
+	b, err := os.ReadFile(f.path(labelFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, err
 	}
-	if json.Unmarshal(b, &m) != nil || m.Version != markVersion {
-		return mark{}, nil
+	if json.Unmarshal(b, &m) != nil || m.Version != labelVersion {
+		return label{}, nil
 	}
 	return m, nil
 }
 
-func (f folder) writeMark(m mark) error {
-	m.Version = markVersion
+func (f folder) writeLabel(m label) error {
+	m.Version = labelVersion
 	b, err := json.Marshal(m)
 	if err = errors.Join(err, os.MkdirAll(string(f), 0o700)); err != nil {
 		return err
 	}
-	return atomicfile.Write(f.path(markFile), b, 0o600)
+	return atomicfile.Write(f.path(labelFile), b, 0o600)
 }
 
 // stamp returns a value that changes when a firmware file changes. settled is false if a file is so new that it could
@@ -90,7 +90,7 @@ func (f folder) remove() error {
 	if err := errors.Join(firmware.Remove(string(f)), os.RemoveAll(f.path(asideDir))); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(f.path(markFile)); err != nil { // last, so that an interrupted removal is repeated
+	if err := os.RemoveAll(f.path(labelFile)); err != nil { // last, so that an interrupted removal is repeated
 		return err
 	}
 	_ = os.Remove(string(f)) // fails if another package has files there

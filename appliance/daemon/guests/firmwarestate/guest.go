@@ -56,7 +56,7 @@ type guest struct {
 	comparisons clock.Pace // limits the comparisons that a running guest causes
 }
 
-// inputs holds all that plan depends on, apart from the mark.
+// inputs holds all that plan depends on, apart from the label.
 type inputs struct {
 	stamp        string
 	index        uint64
@@ -95,11 +95,11 @@ func (g *guest) plan() (*replicated.SaveFirmware, error) {
 	if g.starting {
 		return nil, nil
 	}
-	view, s := g.k.View(), g.k.State()
+	summary, s := g.k.Summary(), g.k.State()
 	state := s.Guests[g.name]
 	stamp, settled := g.folder.stamp()
-	in := inputs{stamp: stamp, index: s.Index, ended: g.ended(view), knowsCluster: view.CaughtUp}
-	in.runs = state.Owner == g.k.Self && slices.ContainsFunc(view.Instances, func(c agent.Observed) bool {
+	in := inputs{stamp: stamp, index: s.Index, ended: g.ended(summary), knowsCluster: summary.CaughtUp}
+	in.runs = state.Owner == g.k.Self && slices.ContainsFunc(summary.Instances, func(c agent.Observed) bool {
 		return c.Guest == g.name && c.Epoch == state.Instance
 	})
 	if in.runs {
@@ -124,11 +124,13 @@ func (g *guest) plan() (*replicated.SaveFirmware, error) {
 }
 
 // ended reports whether no process can change the files any more.
-func (g *guest) ended(view agent.Summary) bool {
-	if !view.Listed || slices.ContainsFunc(view.Instances, func(c agent.Observed) bool { return c.Guest == g.name }) {
+func (g *guest) ended(summary agent.Summary) bool {
+	if !summary.Listed || slices.ContainsFunc(summary.Instances, func(c agent.Observed) bool {
+		return c.Guest == g.name
+	}) {
 		return false
 	}
-	if g.endedAt.IsZero() { // the view may be older than the last start
+	if g.endedAt.IsZero() { // the summary may be older than the last start
 		if alive, err := g.k.Alive(); err != nil || slices.Contains(alive, g.name) {
 			return false
 		}
@@ -137,10 +139,10 @@ func (g *guest) ended(view agent.Summary) bool {
 	return time.Since(g.endedAt) > tpmExitLimit || !firmware.TPMRuns(string(g.folder))
 }
 
-// readMark returns the mark of the files. It first makes the mark valid if a move has filled the files. A later daemon
-// must not do that, because a power cut may have dropped what the move wrote.
-func (g *guest) readMark(s replicated.State) (mark, error) {
-	m, err := g.folder.readMark()
+// readLabel returns the label of the files. It first makes the label valid if a move has filled the files. A later
+// daemon must not do that, because a power cut may have dropped what the move wrote.
+func (g *guest) readLabel(s replicated.State) (label, error) {
+	m, err := g.folder.readLabel()
 	arrived := func(move replicated.Move) bool {
 		return move.Guest == g.name && move.Epoch == g.incoming && move.Outcome == plan.Moved
 	}
@@ -151,7 +153,7 @@ func (g *guest) readMark(s replicated.State) (mark, error) {
 		return m, err
 	}
 	m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: s.NextFirmware(g.name, g.incoming, m.FirmwareStamp)}
-	if err = g.folder.writeMark(m); err == nil {
+	if err = g.folder.writeLabel(m); err == nil {
 		g.incoming = 0
 	}
 	return m, err
@@ -159,7 +161,7 @@ func (g *guest) readMark(s replicated.State) (mark, error) {
 
 // compare compares the files with the cluster state s, and acts on the difference.
 func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware, error) {
-	m, err := g.readMark(s)
+	m, err := g.readLabel(s)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +194,7 @@ func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware
 
 // save returns the command that saves the current files, or nil if the cluster state needs or accepts none.
 func (g *guest) save(
-	s replicated.State, state replicated.Guest, m mark, files firmware.State, in inputs,
+	s replicated.State, state replicated.Guest, m label, files firmware.State, in inputs,
 ) (*replicated.SaveFirmware, error) {
 	saved := state.Firmware
 	content, unreadable := g.k.read(saved)
@@ -202,10 +204,10 @@ func (g *guest) save(
 	begins := in.runs && (saved.Site != s.Site.ID || saved.Epoch != state.Instance || saved.Final)
 	current := s.EvaluateFirmware(g.name, m.FirmwareStamp) == replicated.FirmwareCurrent
 	if equal && !begins && (m.Kept != files.Digest() || !current) {
-		if m.Kept = files.Digest(); !current { // the mark was lost, or could not be written
+		if m.Kept = files.Digest(); !current { // the label was lost, or could not be written
 			m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: saved.FirmwareVersion}
 		}
-		if err := g.folder.writeMark(m); err != nil {
+		if err := g.folder.writeLabel(m); err != nil {
 			return nil, err
 		}
 	}
@@ -230,9 +232,9 @@ func (g *guest) save(
 	}
 	c.FirmwareVersion = s.NextFirmware(g.name, state.Instance, m.FirmwareStamp)
 	m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: c.FirmwareVersion}
-	if err := g.folder.writeMark(m); err != nil {
-		// The save is still worth more than the mark: with an old mark, the next start restores this state.
-		g.k.Log.Warn("cannot write the mark of the guest's firmware state", "guest", g.name, "error", err)
+	if err := g.folder.writeLabel(m); err != nil {
+		// The save is still worth more than the label: with an old label, the next start restores this state.
+		g.k.Log.Warn("cannot write the label of the guest's firmware state", "guest", g.name, "error", err)
 	}
 	return &c, nil
 }
@@ -259,7 +261,7 @@ func (g *guest) pay(bytes int) bool {
 }
 
 // giveUp sets superseded files aside and raises an alarm, if they have changes that the guest no longer has.
-func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
+func (g *guest) giveUp(s replicated.State, m label, files firmware.State) error {
 	saved := s.Guests[g.name].Firmware
 	sameLog := m.Birth == saved.Birth && (m.Site == s.Site.ID || m.Site == saved.Site)
 	if len(files) == 0 || m.Void || sameLog && files.Digest() == m.Kept {
@@ -273,7 +275,7 @@ func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
 	equal := unreadable == nil && overlay(content, files).Digest() == content.Digest()
 	if sameLog && (movedAway || equal) {
 		m.Kept = files.Digest()
-		return g.folder.writeMark(m)
+		return g.folder.writeLabel(m)
 	}
 	if !equal {
 		name, err := g.folder.setAside(files)
@@ -287,8 +289,8 @@ func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
 	return g.void(s, m)
 }
 
-// void marks the files as belonging to the guest, but not to be used. m is their present mark.
-func (g *guest) void(s replicated.State, m mark) error {
+// void marks the files as belonging to the guest, but not to be used. m is their present label.
+func (g *guest) void(s replicated.State, m label) error {
 	version := s.NextFirmware(g.name, m.Epoch, m.FirmwareStamp)
-	return g.folder.writeMark(mark{FirmwareStamp: replicated.FirmwareStamp{FirmwareVersion: version, Void: true}})
+	return g.folder.writeLabel(label{FirmwareStamp: replicated.FirmwareStamp{FirmwareVersion: version, Void: true}})
 }

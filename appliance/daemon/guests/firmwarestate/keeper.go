@@ -36,10 +36,10 @@ type Deps struct {
 	Self     string // name of this host
 	StateDir string
 	Alarms   *alarm.Registry
-	// State and View return the cluster state and the agent's view of this host.
-	State func() replicated.State
-	View  func() agent.Summary
-	// Wait waits for a change of State or View.
+	// State and Summary return the cluster state and the agent's summary of this host.
+	State   func() replicated.State
+	Summary func() agent.Summary
+	// Wait waits for a change of State or Summary.
 	Wait loop.Wait
 	// Alive scans the processes of this host, and returns the guests that have one.
 	Alive func() ([]string, error)
@@ -65,14 +65,14 @@ func New(d Deps) *Keeper {
 	k := &Keeper{Deps: service.Require(d), guests: map[string]*guest{}}
 	folders, _ := os.ReadDir(filepath.Join(d.StateDir, "guests")) // it does not exist before the first start
 	for _, f := range folders {
-		if _, err := os.Stat(filepath.Join(d.StateDir, "guests", f.Name(), markFile)); err == nil {
+		if _, err := os.Stat(filepath.Join(d.StateDir, "guests", f.Name(), labelFile)); err == nil {
 			k.guest(f.Name()).unsaved.Store(true)
 		}
 	}
 	return k
 }
 
-// guest returns the record of the named guest, and creates it if there is none.
+// guest returns the entry of the named guest, and creates it if there is none.
 func (k *Keeper) guest(name string) *guest {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -122,7 +122,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var sharing atomic.Bool
 	for {
 		run(&sharing, k.share)
-		for _, c := range k.View().Instances { // also an instance whose mark is lost
+		for _, c := range k.Summary().Instances { // also an instance whose label is lost
 			if len(k.State().Guests[c.Guest].Firmware.Content) > 0 {
 				k.guest(c.Guest)
 			}
@@ -140,7 +140,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // share publishes this server's key, and encrypts a saved state again if its readers are not the site's servers.
 func (k *Keeper) share(ctx context.Context) error {
-	if v := k.View(); !v.Leased || !v.CaughtUp {
+	if v := k.Summary(); !v.Leased || !v.CaughtUp {
 		return nil
 	}
 	s, own := k.State(), publicOf(k.privateKey())

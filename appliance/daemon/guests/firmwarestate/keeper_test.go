@@ -111,7 +111,7 @@ func (h *host) boot(name, dir string) {
 	h.Keeper = New(Deps{
 		Log: log, Self: name, StateDir: dir, Alarms: alarm.NewRegistry(name, log),
 		State: func() replicated.State { return h.s.state },
-		View: func() agent.Summary {
+		Summary: func() agent.Summary {
 			return agent.Summary{Leased: !h.cutOff, CaughtUp: !h.cutOff, Listed: true, Instances: h.instances}
 		},
 		Wait:  clock.Tick,

@@ -95,11 +95,11 @@ func (g *guest) requested(r api.FirmwareRequest) (s firmware.State, text string,
 	return s, text, nil
 }
 
-// keepAside sets files aside, in a folder with a mark, so that they are deleted with the guest.
+// keepAside sets files aside, in a folder with a label, so that they are deleted with the guest.
 func (g *guest) keepAside(s replicated.State, files firmware.State) (name string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m, err := g.folder.readMark()
+	m, err := g.folder.readLabel()
 	if err == nil && m.Birth == 0 {
 		err = g.void(s, m)
 	}

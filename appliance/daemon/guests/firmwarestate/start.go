@@ -40,13 +40,13 @@ func (k *Keeper) PrepareAlone(ctx context.Context, c agent.Claim) (done func()) 
 	done = g.begin(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m, err := g.folder.readMark()
+	m, err := g.folder.readLabel()
 	if err == nil {
 		m.Site, m.Epoch, m.Generation, m.Void = c.Site, max(m.Epoch, c.Epoch), m.Generation+1, false
-		err = g.folder.writeMark(m)
+		err = g.folder.writeLabel(m)
 	}
 	if err != nil {
-		k.Log.Warn("cannot write the mark of the guest's firmware state", "guest", c.Guest, "error", err)
+		k.Log.Warn("cannot write the label of the guest's firmware state", "guest", c.Guest, "error", err)
 	}
 	return done
 }
@@ -72,7 +72,7 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.k.State()
-	m, err := g.readMark(s)
+	m, err := g.readLabel(s)
 	if err != nil {
 		return err
 	}
@@ -82,14 +82,14 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 		if err := g.folder.remove(); err != nil {
 			return err
 		}
-		m = mark{}
+		m = label{}
 	}
 	files, err := firmware.SyncState(string(g.folder))
 	if err != nil {
 		return err
 	}
 	content, unreadable := g.k.read(s.Guests[g.name].Firmware)
-	next := mark{Kept: m.Kept}
+	next := label{Kept: m.Kept}
 	next.FirmwareVersion = s.NextFirmware(g.name, epoch, m.FirmwareStamp)
 	switch current := verdict == replicated.FirmwareCurrent && len(files) > 0; {
 	case incoming: // the move brings the state, and overwrites the files even if it fails
@@ -116,8 +116,8 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 			return err
 		}
 	}
-	if err := g.folder.writeMark(next); err != nil { // the files are right, so the guest can start
-		g.k.Log.Warn("cannot write the mark of the guest's firmware state", "guest", g.name, "error", err)
+	if err := g.folder.writeLabel(next); err != nil { // the files are right, so the guest can start
+		g.k.Log.Warn("cannot write the label of the guest's firmware state", "guest", g.name, "error", err)
 	}
 	return nil
 }

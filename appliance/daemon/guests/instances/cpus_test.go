@@ -9,7 +9,8 @@ import (
 )
 
 func TestDifferingCPUsNamesBlockedMoves(t *testing.T) {
-	specs := map[string]vm.Spec{"any": {Guest: config.Guest{Name: "any", CPU: "max"}}, "same": {Guest: config.Guest{Name: "same", CPU: "Penryn"}}}
+	specs := map[string]vm.Spec{"any": {Guest: config.Guest{Name: "any", CPU: "max"}},
+		"same": {Guest: config.Guest{Name: "same", CPU: "Penryn"}}}
 	server := func(flags ...string) vm.CPUs {
 		return vm.CPUs{
 			Flags:  map[string][]string{"max": flags, "Penryn": {"sse2"}},

@@ -23,7 +23,8 @@ const (
 	resumeTimeout = 5 * time.Second
 )
 
-// The time that the kernel may take to allocate and to free one GiB of a guest's memory. 2.7 s and 0.25 s were measured.
+// The time that the kernel may take to allocate and to free one GiB of a guest's memory. 2.7 s and 0.25 s were
+// measured.
 const (
 	allocatePerGiB = 5 * time.Second
 	freePerGiB     = time.Second

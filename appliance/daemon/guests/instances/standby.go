@@ -79,7 +79,7 @@ func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfte
 		return
 	}
 	ownCPUs := spec.OwnCPUs() > 0
-	// The memory is free only once the standby's migration process has exited too.
+	// The memory is free only once the standby's migrator has exited too.
 	for (ownCPUs && dropped() || !free()) && clock.Pause(ctx, roomPoll) {
 	}
 }
@@ -128,7 +128,7 @@ func (h *Host) memoryIsFree(s vm.Spec, incoming bool) bool {
 // fits applies the rule that admits a move. It also counts the memory that a new standby has not allocated yet.
 func fits(here vm.Capabilities, s vm.Spec, incoming bool) bool {
 	if !incoming {
-		here.FreeMiB += s.MoveMiB() // a start needs no migration process
+		here.FreeMiB += s.MoveMiB() // a start needs no migrator
 	}
 	return here.CheckRoom(s) == nil
 }

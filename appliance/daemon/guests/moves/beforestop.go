@@ -24,7 +24,7 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 		h.Log.Warn("the move may not stop the guest; the guest keeps running here", "move", m.ID, "error", err)
 		if g := h.migrators.get(m.ID); g != nil {
 			g.blocked.Store(passes)
-			g.Refuse(err.Error()) // if the migration process has died, followMigrator reports that
+			g.Refuse(err.Error()) // if the migrator has died, followMigrator reports that
 		}
 		return
 	}

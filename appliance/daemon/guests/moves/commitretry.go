@@ -55,14 +55,14 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 }
 
 // Commit handles api.PeerCommit on the destination of a move. The source sends it if it has given up the guest, but the
-// migration processes have not confirmed that the guest runs here.
+// migrators have not confirmed that the guest runs here.
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self {
 		return api.CommitAnswer{}, api.Refusef("permission-denied",
 			"host %s is not the source of a move %q to host %s", host, r.Move, h.Self)
 	}
-	if h.underXen(m) { // Xen's xl may be resuming the guest, and destroys it if the migration process is killed
+	if h.underXen(m) { // Xen's xl may be resuming the guest, and destroys it if the migrator is killed
 		return api.CommitAnswer{
 			Running: h.ran(m),
 			Reason:  "under Xen only the migration process can resume the guest; the leader will resolve the move",
@@ -91,7 +91,7 @@ func (h *Host) ran(m replicated.Move) bool {
 	})
 }
 
-// runIncoming resumes the destination instance of a move, which the migration process normally does. It checks the
+// runIncoming resumes the destination instance of a move, which the migrator normally does. It checks the
 // lease again right before that, because this process may have been descheduled for a long time.
 func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.Loop.Summary().LeaseLeft <= 0 {

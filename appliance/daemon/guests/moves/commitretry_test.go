@@ -51,7 +51,7 @@ func (c *fakeInstance) answer(command qmptest.Command) (string, error) {
 	return "", nil
 }
 
-// arriving is a destination host with an incoming move. A shell script acts as its migration process.
+// arriving is a destination host with an incoming move. A shell script acts as its migrator.
 type arriving struct {
 	*Host
 	instance *fakeInstance
@@ -129,7 +129,7 @@ func (a *arriving) result(t *testing.T) agent.MoveResult {
 	}
 }
 
-// loaded waits until the migration process has reported that the guest is ready to resume.
+// loaded waits until the migrator has reported that the guest is ready to resume.
 func (a *arriving) loaded(t *testing.T) {
 	t.Helper()
 	g := a.migrators.get(a.move.ID)

@@ -106,7 +106,7 @@ func (h *Host) publishCopy(m replicated.Move, phase string, percent int) {
 	})
 }
 
-// handover answers the questions of one migration process about the guest's local disks.
+// handover answers the questions of one migrator about the guest's local disks.
 type handover struct {
 	replicas Replicas
 	move     replicated.Move
@@ -115,7 +115,7 @@ type handover struct {
 	// before its writes have ended, so the rest of the budget is for recording that the replica is lost.
 	limit time.Duration
 
-	stopping atomic.Bool // the source's migration process has begun to stop the guest
+	stopping atomic.Bool // the source's migrator has begun to stop the guest
 	mu       sync.Mutex
 	endHurry func() // not nil while limit applies
 }
@@ -126,7 +126,7 @@ func (h *Host) newHandover(m replicated.Move, role string) *handover {
 }
 
 // answer does this host's part after the event migratorapi.AskingDisks. The source is asked just before it stops the
-// guest, and again afterwards. ctx must end with the migration process.
+// guest, and again afterwards. ctx must end with the migrator.
 func (d *handover) answer(ctx context.Context) error {
 	if d.role == destination {
 		return d.replicas.TakeOver(ctx, d.move)

@@ -102,7 +102,7 @@ func newTestHost(t *testing.T) *Host {
 	return h
 }
 
-// runs makes the host run the given shell script in place of the migration process.
+// runs makes the host run the given shell script in place of the migrator.
 func (h *Host) runs(t *testing.T, script string) {
 	t.Helper()
 	h.Binary = filepath.Join(t.TempDir(), "migrator")

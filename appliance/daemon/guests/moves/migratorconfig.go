@@ -13,15 +13,15 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// deltaCacheMiB returns the size of the cache that lets the migration process send only the changed parts of a page. It
-// returns -1 for no cache, because the migration process treats 0 as its default size.
+// deltaCacheMiB returns the size of the cache that lets the migrator send only the changed parts of a page. It
+// returns -1 for no cache, because the migrator treats 0 as its default size.
 func (h *Host) deltaCacheMiB(m replicated.Move, here vm.Capabilities) int {
 	specs := h.Instances.Hypervisor.AllSpecs()
 	return cmp.Or(here.CacheMiB(specs[m.Guest], len(specs), m.Standby), -1)
 }
 
 // heldMiB returns the memory for the pages that a policy postpones, if it cannot read them from the guest's memory
-// later. The migration process may use twice as much while the guest is stopped.
+// later. The migrator may use twice as much while the guest is stopped.
 func (h *Host) heldMiB(guest string, here vm.Capabilities) int {
 	specs := h.Instances.Hypervisor.AllSpecs()
 	return min(max(here.SpareMiB(specs[guest], len(specs))/2, 16), migratorapi.DefaultHeldMiB)
@@ -52,7 +52,7 @@ func (h *Host) destinationConfig(m replicated.Move, here vm.Capabilities) migrat
 	}
 }
 
-// sourceConfig returns the configuration of the migration process on the source. The capabilities are those of this
+// sourceConfig returns the configuration of the migrator on the source. The capabilities are those of this
 // host. The instance's number (epoch) comes from the agent's action, because the cluster state may have changed since.
 func (h *Host) sourceConfig(a agent.RunMove, capabilities vm.Capabilities) migratorapi.SourceConfig {
 	m, move := a.Move, h.Config.Current().Move

@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// migratorProcess is this host's migration process for one move or standby. It stays in the daemon's session. If the
+// migratorProcess is this host's migrator for one move or standby. It stays in the daemon's session. If the
 // daemon exits, the process aborts the move, unless the guest has already been handed over to the destination.
 type migratorProcess struct {
 	*supervise.Migrator
@@ -26,7 +26,7 @@ type migratorProcess struct {
 	standby    sourceStandby
 }
 
-// spawnMigrator starts a migration process, which then waits for its configuration.
+// spawnMigrator starts a migrator, which then waits for its configuration.
 func spawnMigrator(binary, role, moveDir string, seed *os.File) (*migratorProcess, error) {
 	g, err := supervise.Start(binary, role, moveDir, supervise.WithSeed(seed))
 	if err != nil {

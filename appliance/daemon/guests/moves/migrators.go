@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// migrators is the set of migration processes that this daemon runs.
+// migrators is the set of migrators that this daemon runs.
 type migrators struct {
 	mu   sync.Mutex
 	live map[string]*migratorProcess // by move
@@ -39,7 +39,7 @@ func (r *migrators) remove(id string) {
 	delete(r.live, id)
 }
 
-// abandon closes the standard input of all migration processes. Each then rolls back its move, unless the guest has
+// abandon closes the standard input of all migrators. Each then rolls back its move, unless the guest has
 // already been handed over to the destination.
 func (r *migrators) abandon() {
 	r.mu.Lock()

@@ -28,7 +28,7 @@ func (h *Host) moveDir(id string) moveDir {
 }
 
 // moveDirMaxAge is the age at which a move's run directory is removed, unless the cluster state still lists the move
-// or its migration process still runs.
+// or its migrator still runs.
 const moveDirMaxAge = time.Hour
 
 // removeOldMoves deletes the run directories of old moves, because they occupy the host's memory (tmpfs).
@@ -61,7 +61,7 @@ func (d moveDir) committed(marker string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// EndDestinations kills the migration process of every move to this host, and waits until they have exited.
+// EndDestinations kills the migrator of every move to this host, and waits until they have exited.
 func EndDestinations(ctx context.Context, runDir string) error {
 	dirs, err := os.ReadDir(filepath.Join(runDir, "moves"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -73,7 +73,7 @@ func EndDestinations(ctx context.Context, runDir string) error {
 	return err
 }
 
-// endStray kills a migration process left by an earlier daemon, and waits until it has exited.
+// endStray kills a migrator left by an earlier daemon, and waits until it has exited.
 func (d moveDir) endStray(ctx context.Context, role string) error {
 	text, err := os.ReadFile(filepath.Join(string(d), role+".pid"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +92,7 @@ func (d moveDir) endStray(ctx context.Context, role string) error {
 	return nil
 }
 
-// endMigrator kills the process and waits for it to exit, but only if it is a migration process, because the PID may
+// endMigrator kills the process and waits for it to exit, but only if it is a migrator, because the PID may
 // have been reused. The pidfd is opened before the check, so the check and the kill reach the same process.
 func endMigrator(ctx context.Context, pid int) error {
 	p, err := pidfd.Open(pid)
@@ -104,7 +104,7 @@ func endMigrator(ctx context.Context, pid int) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return nil
-	case err != nil: // it may be a migration process that could still hand the guest over
+	case err != nil: // it may be a migrator that could still hand the guest over
 		return err
 	case !strings.Contains(string(command), "\x00migrator\x00"):
 		return nil

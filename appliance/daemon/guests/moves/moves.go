@@ -17,11 +17,11 @@ const (
 	source      = "source"
 	destination = "destination"
 	abortGrace  = time.Second
-	// abortTimeout is how long to wait for a migration process that a previous daemon started to exit.
+	// abortTimeout is how long to wait for a migrator that a previous daemon started to exit.
 	abortTimeout = 10 * time.Second
 )
 
-// PrepareIncoming starts the destination instance of a move and its migration process. It refuses an incompatible guest
+// PrepareIncoming starts the destination instance of a move and its migrator. It refuses an incompatible guest
 // before any memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
@@ -44,7 +44,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	}
 }
 
-// RunMove runs the migration process on the source of a move.
+// RunMove runs the migrator on the source of a move.
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	if a.TakesOver {
 		h.moveFromStandby(ctx, a)
@@ -74,7 +74,7 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	}
 }
 
-// begin records that the source's migration process of a move or a standby is being started, until done is called.
+// begin records that the source's migrator of a move or a standby is being started, until done is called.
 func (h *Host) begin(id string) (done func()) {
 	started := make(chan struct{})
 	h.beginning.Store(id, started)
@@ -84,7 +84,7 @@ func (h *Host) begin(id string) (done func()) {
 	}
 }
 
-// runMigrator starts the migration process of a move or a standby, and supervises it until it exits. ctx must last as
+// runMigrator starts the migrator of a move or a standby, and supervises it until it exits. ctx must last as
 // long as the process.
 func (h *Host) runMigrator(ctx context.Context, m replicated.Move, role string, cfg any) error {
 	if err := h.moveDir(m.ID).create(); err != nil {
@@ -134,7 +134,7 @@ func (h *Host) underXen(m replicated.Move) bool {
 	return domain != ""
 }
 
-// migratorOf returns an idle migration process for the move. If ExpectMove has started a process early, it is used.
+// migratorOf returns an idle migrator for the move. If ExpectMove has started a process early, it is used.
 func (h *Host) migratorOf(m replicated.Move, role string, seed *os.File) (*migratorProcess, error) {
 	if role == source {
 		if g := h.expected.begin(m.ID); g != nil && g.Alive() {
@@ -144,7 +144,7 @@ func (h *Host) migratorOf(m replicated.Move, role string, seed *os.File) (*migra
 	return spawnMigrator(h.Binary, role, string(h.moveDir(m.ID)), seed)
 }
 
-// onCommitTimeout is called when the source's migration process has handed the guest over (COMMIT message) and has
+// onCommitTimeout is called when the source's migrator has handed the guest over (COMMIT message) and has
 // waited too long for the destination's confirmation (RUNNING message). It resends COMMIT through the daemons. If that
 // fails too, it kills the process, so that the leader can resolve the move.
 func (h *Host) onCommitTimeout(m replicated.Move, again *supervise.CommitRetry) {
@@ -152,13 +152,13 @@ func (h *Host) onCommitTimeout(m replicated.Move, again *supervise.CommitRetry) 
 	switch {
 	case g == nil:
 	case runs:
-		g.Send("runs") // if the migration process has died, followMigrator reports that
+		g.Send("runs") // if the migrator has died, followMigrator reports that
 	default:
 		g.Kill()
 	}
 }
 
-// killHungMigrator kills the source's migration process if it has kept the guest stopped for the entire blackout budget,
+// killHungMigrator kills the source's migrator if it has kept the guest stopped for the entire blackout budget,
 // or does not exit although the guest runs on the destination. followMigrator then reports the exit to the agent.
 func (h *Host) killHungMigrator(m replicated.Move) {
 	if g := h.migrators.get(m.ID); g != nil {
@@ -167,12 +167,12 @@ func (h *Host) killHungMigrator(m replicated.Move) {
 	}
 }
 
-// followMigrator waits for the migration process of m to exit and reports the outcome to the agent.
+// followMigrator waits for the migrator of m to exit and reports the outcome to the agent.
 func (h *Host) followMigrator(ctx context.Context, g *migratorProcess, m replicated.Move, role string) {
 	select {
 	case <-g.Done:
 	case <-ctx.Done():
-		return // the daemon is shutting down, and the migration process keeps running
+		return // the daemon is shutting down, and the migrator keeps running
 	}
 	if f := g.endSupervision(); f != nil {
 		h.moveEnded(ctx, g, f)
@@ -205,7 +205,7 @@ func (h *Host) moveEnded(ctx context.Context, g *migratorProcess, f *supervision
 	h.migrators.remove(f.move.ID)
 	h.expected.ended(f.move.ID)
 	stays := f.role == source && !r.Committed && r.Outcome != plan.Moved
-	// List the instances again, because the agent needs their state from after the migration process exited. Skip this
+	// List the instances again, because the agent needs their state from after the migrator exited. Skip this
 	// if the guest stays on this host: it may still be stopped and waiting to be resumed, and the listing takes seconds
 	// if any QEMU is unresponsive.
 	if !stays {
@@ -254,11 +254,11 @@ var outcomes = map[migratorapi.Outcome]plan.Outcome{
 	migratorapi.InDoubt:    plan.Failed,
 }
 
-// AbortMove stops this host's migration process for the move. Only then does it check the marker file that shows
+// AbortMove stops this host's migrator for the move. Only then does it check the marker file that shows
 // whether the guest was handed over, because a running process could still hand it over.
 func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	if _, beginning := h.beginning.Load(a.Move); beginning {
-		return // the migration process is about to start; the agent repeats the abort
+		return // the migrator is about to start; the agent repeats the abort
 	}
 	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
@@ -266,7 +266,7 @@ func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	if g := h.migrators.get(a.Move); g != nil {
 		if g.arrival != nil && h.inDoubt(a.Move) {
 			// The cluster state shows that the source has given up the guest, so there is no need to wait for the
-			// migration process.
+			// migrator.
 			g.arrival.Commit()
 			g.Kill()
 		}

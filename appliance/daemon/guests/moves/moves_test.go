@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// hangs is a script for a fake migration process that reports that it has stopped the guest and then hangs.
+// hangs is a script for a fake migrator that reports that it has stopped the guest and then hangs.
 const hangs = `read config
 echo '{"phase":"stop","at_ms":1}'
 exec sleep 60
@@ -50,7 +50,7 @@ func TestHungMigratorIsKilledWithinBudget(t *testing.T) {
 	t.Fatal("the migrator still keeps its guest stopped")
 }
 
-// Regression test: if a migration process died while its guest was stopped, the guest was resumed only after the daemon
+// Regression test: if a migrator died while its guest was stopped, the guest was resumed only after the daemon
 // had polled all local instances, including an unresponsive one.
 func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 	h := newTestHost(t)

@@ -10,16 +10,16 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// expected holds the migration processes that were started early on this source host, while their move's destination is
-// still being prepared. They use that time to learn which pages the guest writes (migratorapi.Prestart). Once a move has
-// begun, a late ExpectMove action for it is ignored.
+// expected holds the migrators that were started early on this source host, while their move's destination is
+// still being prepared. They use that time to learn which pages the guest writes (migratorapi.Prestart). Once a move
+// has begun, a late ExpectMove action for it is ignored.
 type expected struct {
 	mu    sync.Mutex
 	live  map[string]*migratorProcess // by move
-	begun map[string]bool             // moves that have begun and whose migration process has not exited
+	begun map[string]bool             // moves that have begun and whose migrator has not exited
 }
 
-// start starts the move's migration process early. It returns nil if the move has begun or already has a process.
+// start starts the move's migrator early. It returns nil if the move has begun or already has a process.
 func (e *expected) start(move string, start func() (*migratorProcess, error)) (*migratorProcess, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -37,7 +37,7 @@ func (e *expected) start(move string, start func() (*migratorProcess, error)) (*
 	return g, nil
 }
 
-// begin marks the move as begun, and returns the migration process that was started early for it, or nil.
+// begin marks the move as begun, and returns the migrator that was started early for it, or nil.
 func (e *expected) begin(move string) *migratorProcess {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -50,7 +50,7 @@ func (e *expected) begin(move string) *migratorProcess {
 	return g
 }
 
-// drop forgets the migration process g, which was started early. It reports whether g was still waiting for its move.
+// drop forgets the migrator g, which was started early. It reports whether g was still waiting for its move.
 func (e *expected) drop(move string, g *migratorProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -61,21 +61,21 @@ func (e *expected) drop(move string, g *migratorProcess) bool {
 	return waits
 }
 
-// ended forgets a move whose migration process has exited.
+// ended forgets a move whose migrator has exited.
 func (e *expected) ended(move string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.begun, move)
 }
 
-// waits reports whether the migration process g, which was started early, is still waiting for its move to begin.
+// waits reports whether the migrator g, which was started early, is still waiting for its move to begin.
 func (e *expected) waits(move string, g *migratorProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.live[move] == g
 }
 
-// ExpectMove starts the source's migration process early, so that it can learn which pages the guest writes. It stops
+// ExpectMove starts the source's migrator early, so that it can learn which pages the guest writes. It stops
 // the process if the move is called off. A failure is harmless: the move then runs without that information. While
 // the guest's local disks are being copied, ExpectMove only watches that copy.
 func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
@@ -85,7 +85,7 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	}
 	move := a.Move.ID
 	if domain, _ := h.Instances.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
-		return // under Xen, the migration process cannot read the guest's memory
+		return // under Xen, the migrator cannot read the guest's memory
 	}
 	g, err := h.expected.start(move, func() (*migratorProcess, error) { return h.spawnExpected(a) })
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// notes is a script for a fake migration process that records its PID and its input lines in files.
+// notes is a script for a fake migrator that records its PID and its input lines in files.
 const notes = `echo $$ >>%[1]s/pids
 while read line; do echo "$$ $line" >>%[1]s/lines; done
 `
@@ -28,7 +28,7 @@ var coming = replicated.Move{
 	BudgetMs: 300,
 }
 
-// expecting returns a host with an instance of guest g and a pending move of it. Its fake migration processes write
+// expecting returns a host with an instance of guest g and a pending move of it. Its fake migrators write
 // their files to dir, and pid is the instance's process ID.
 func expecting(t *testing.T) (h *Host, dir string, pid int) {
 	t.Helper()
@@ -108,7 +108,7 @@ func ends(t *testing.T, done <-chan struct{}) {
 	}
 }
 
-// A move still works if the migration process that was started early for it has died, or if the ExpectMove action
+// A move still works if the migrator that was started early for it has died, or if the ExpectMove action
 // arrives late.
 func TestMoveWorksWithoutPrestartedMigrator(t *testing.T) {
 	h, dir, _ := expecting(t)

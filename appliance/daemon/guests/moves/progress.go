@@ -22,7 +22,7 @@ const (
 	keptLines      = 256
 )
 
-// ProgressHub distributes the progress lines of the migration processes to all clients that watch them.
+// ProgressHub distributes the progress lines of the migrators to all clients that watch them.
 type ProgressHub struct {
 	mu       sync.Mutex
 	watchers map[chan api.Progress]bool
@@ -77,7 +77,7 @@ func (h *ProgressHub) keep(p api.Progress) {
 	}
 }
 
-// LocalProgress handles api.PeerProgress. It streams the progress of this host's migration process until the move ends.
+// LocalProgress handles api.PeerProgress. It streams the progress of this host's migrator until the move ends.
 func (h *Host) LocalProgress(ctx context.Context, r api.OperationRequest, onLine func(api.Progress)) error {
 	past, more, stop := h.Progress.watch(r.ID)
 	defer stop()
@@ -100,7 +100,7 @@ func (h *Host) LocalProgress(ctx context.Context, r api.OperationRequest, onLine
 	}
 }
 
-// onMigratorEvent handles one event from a migration process.
+// onMigratorEvent handles one event from a migrator.
 func (h *Host) onMigratorEvent(ctx context.Context, m replicated.Move, role string, e migratorapi.Event) {
 	switch {
 	case e.Phase == migratorapi.AskingDisks || e.Standby != nil:

@@ -16,7 +16,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// A standby's migration processes run for days, and a move that takes them over must stop the guest within a fraction
+// A standby's migrators run for days, and a move that takes them over must stop the guest within a fraction
 // of a second. So the slow steps of a move happen when the standby begins: probing QEMU, checking the destination and
 // starting the instance. The steps that cost something while they last begin with the move: see supervision.
 
@@ -24,7 +24,7 @@ import (
 type sourceStandby struct {
 	guest      string
 	here       vm.Capabilities // of this host, when the standby began
-	fixedMs    int             // the estimate that the migration process was given
+	fixedMs    int             // the estimate that the migrator was given
 	wasWarm    bool
 	report     api.StandbyReport
 	reportedAt time.Duration // 0 before the first report
@@ -74,7 +74,7 @@ func (h *Host) destinationCheck(m replicated.Move, resumeLatencyMs int) func(con
 	}
 }
 
-// standbySettings returns the site's settings that a migration process reads only when it starts.
+// standbySettings returns the site's settings that a migrator reads only when it starts.
 func (h *Host) standbySettings() []any {
 	site := h.Config.Current()
 	return []any{site.Links, site.Move.Policy, site.Move.MarginMs}
@@ -107,7 +107,7 @@ func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
 	return nil
 }
 
-// seedLasts is how long the memory of an instance is kept after the migration process of its standby has exited.
+// seedLasts is how long the memory of an instance is kept after the migrator of its standby has exited.
 const seedLasts = time.Minute
 
 // keepSeed keeps the memory of this host's instance for the guest's next standby, which follows a move or a failure of
@@ -129,7 +129,7 @@ func (h *Host) keepSeed(m replicated.Move, epoch uint64) {
 	})
 }
 
-// isStandby reports whether cfg configures a migration process for a standby.
+// isStandby reports whether cfg configures a migrator for a standby.
 func isStandby(cfg any) bool {
 	src, _ := cfg.(migratorapi.SourceConfig)
 	dst, _ := cfg.(migratorapi.DestinationConfig)
@@ -158,7 +158,7 @@ func (h *Host) watchStandby(ctx context.Context, m replicated.Move, check func(c
 	}
 }
 
-// onStandbyEvent handles one event from the migration process g of standby m. Clients get no progress lines, because no
+// onStandbyEvent handles one event from the migrator g of standby m. Clients get no progress lines, because no
 // move has begun.
 func (h *Host) onStandbyEvent(
 	ctx context.Context, g *migratorProcess, m replicated.Move, role string, e migratorapi.Event,
@@ -206,7 +206,7 @@ func (h *Host) Report(r *api.HostReport) {
 	}
 }
 
-// standbyEnded reports the exit of the migration process g of standby m. The guest cannot have been handed over,
+// standbyEnded reports the exit of the migrator g of standby m. The guest cannot have been handed over,
 // because the destination has not confirmed a move, or the source has not sent the command for it.
 func (h *Host) standbyEnded(ctx context.Context, g *migratorProcess, m replicated.Move, role string) {
 	r := agent.MoveResult{Move: m.ID, Outcome: plan.Failed, Why: "it exited without reporting a result"}
@@ -243,7 +243,7 @@ func (h *Host) ConfirmDestination(ctx context.Context, id string) bool {
 	return g.supervision() != nil
 }
 
-// moveFromStandby lets the source's migration process of a standby move the guest. Unlike RunMove, it does not check
+// moveFromStandby lets the source's migrator of a standby move the guest. Unlike RunMove, it does not check
 // early whether the guest may stop, because the memory has been sent already.
 func (h *Host) moveFromStandby(ctx context.Context, a agent.RunMove) {
 	if started, beginning := h.beginning.Load(a.Move.ID); beginning {
@@ -259,5 +259,5 @@ func (h *Host) moveFromStandby(ctx context.Context, a agent.RunMove) {
 	g.mu.Lock()
 	here := g.standby.here
 	g.mu.Unlock()
-	g.Move(h.sourceConfig(a, here)) // if the migration process has died, followMigrator reports that
+	g.Move(h.sourceConfig(a, here)) // if the migrator has died, followMigrator reports that
 }

@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// keepsStandby is a migration process that reports a warm standby, and asks to stop the guest after the command "move".
+// keepsStandby is a migrator that reports a warm standby, and asks to stop the guest after the command "move".
 const keepsStandby = `read config
 echo '{"phase":"stream","standby":{"warm":true,"copied_percent":100,"move_ms":70}}'
 echo '{"unreachable":"LAN B"}'

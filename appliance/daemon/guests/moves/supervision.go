@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// supervision holds what the daemon needs to supervise a migration process during a move. The process of a standby has
+// supervision holds what the daemon needs to supervise a migrator during a move. The process of a standby has
 // no supervision until a move takes it over.
 type supervision struct {
 	move     replicated.Move
@@ -21,7 +21,7 @@ type supervision struct {
 	listener *stationbus.FrameListener // used on the destination; may be nil
 	disks    *handover
 
-	alive      context.Context // ends when the migration process has exited
+	alive      context.Context // ends when the migrator has exited
 	exited     func()
 	endWaiting func() // called when the destination instance no longer waits for the source to stop
 }
@@ -49,7 +49,7 @@ func (h *Host) newSupervision(ctx context.Context, m replicated.Move, role strin
 	return f
 }
 
-// observe passes an event of the migration process g to its supervision f.
+// observe passes an event of the migrator g to its supervision f.
 func (h *Host) observe(g *migratorProcess, f *supervision, e migratorapi.Event) {
 	switch e.Phase {
 	case migratorapi.AskingDisks:

@@ -133,7 +133,7 @@ func (s *Store) current() list {
 // Revocations returns the revoked certificates.
 func (s *Store) Revocations() replicated.Revocations { return s.current().Revoked }
 
-// ForMigrator returns the TLS files for a migration process (migrator). It includes the revocations and the renewals,
+// ForMigrator returns the TLS files for a migrator. It includes the revocations and the renewals,
 // because that process cannot ask the Store.
 func (s *Store) ForMigrator() link.Files {
 	s.SettleRenewals()

@@ -51,7 +51,7 @@ func Identity(site config.Site, host config.Host) (frontend.Identity, error) {
 	return encodeIdentity(pair)
 }
 
-// checkPowerless returns an error if the holder of c's key could act as a host, a user or the site's authority.
+// checkPowerless returns an error if the owner of c's key could act as a host, a user or the site's authority.
 func checkPowerless(c *x509.Certificate, site config.Site, host config.Host) error {
 	own := trust.FilesOf(site, host.Name)
 	for _, path := range []string{own.Cert, own.CA} {

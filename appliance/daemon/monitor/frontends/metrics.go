@@ -28,8 +28,8 @@ func metricsSpec(d Deps) Spec {
 	}
 }
 
-// scraper returns the user whose certificate is in a token of the metrics' process. A certificate is no secret, and only
-// that process has seen the proof of its key. So the token allows no request other than api.Identify.
+// scraper returns the user whose certificate is in a token of the metrics' process. A certificate is no secret, and
+// only that process has seen the proof of its key. So the token allows no request other than api.Identify.
 func (d Deps) scraper(token string, r *api.Route) (api.Caller, error) {
 	if r != api.Identify.Route {
 		return api.Caller{}, api.Refusef("permission-denied", "the metrics may not send %s", r.Name)

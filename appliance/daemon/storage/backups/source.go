@@ -223,8 +223,8 @@ func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
 	return nil
 }
 
-// openCapture creates a capture of a running guest's disks. The returned context ends with ctx, and when the capture has to be
-// given up. The capture is then removed, whatever its reader is doing, and done is closed.
+// openCapture creates a capture of a running guest's disks. The returned context ends with ctx, and when the capture
+// has to be given up. The capture is then removed, whatever its reader is doing, and done is closed.
 func (s *Service) openCapture(
 	ctx context.Context, g replicated.Guest,
 ) (_ context.Context, _ *capture.Capture, note string, done <-chan struct{}, err error) {

@@ -43,9 +43,9 @@ func (s *Service) Run(ctx context.Context) {
 	checks := map[string]lastCheck{}
 	for wait, pause := s.Loop.NewWait(), pollInterval; wait(ctx, pause); {
 		pause = checkInterval
-		view, specs := s.Loop.Summary(), s.Hypervisor.AllSpecs()
+		summary, specs := s.Loop.Summary(), s.Hypervisor.AllSpecs()
 		for name, spec := range specs {
-			in := inputs{view.Index, caughtUp(view), hasInstance(view, name)}
+			in := inputs{summary.Index, caughtUp(summary), hasInstance(summary, name)}
 			last, known := checks[name]
 			if known && !isClosed(last.ended) {
 				pause = pollInterval
@@ -98,15 +98,15 @@ func (s *Service) check(ctx context.Context, name string) {
 func (s *Service) checkLocked(ctx context.Context, name string) (commands []replicated.Command) {
 	defer s.lock(name)()
 	now := s.Loop.Snapshot()
-	view := now.Summary(clock.Now())
+	summary := now.Summary(clock.Now())
 	spec, _ := s.Hypervisor.Spec(name) // a removed guest has no disks
-	if !hasInstance(view, name) {
+	if !hasInstance(summary, name) {
 		if err := s.seal(spec); err != nil {
 			s.Log.Warn("cannot seal the mark of an image", "guest", name, "error", err)
 		}
 	}
 	g, known := now.State().Guests[name]
-	if !known || !caughtUp(view) {
+	if !known || !caughtUp(summary) {
 		return nil
 	}
 	// The configuration can be ahead of the cluster state.
@@ -130,7 +130,7 @@ func (s *Service) checkLocked(ctx context.Context, name string) (commands []repl
 		})
 	}
 	alarms := s.alarmsOf(w, spec, images, fault)
-	if fault == nil && awaitsMarks(w, images, view.Instances) {
+	if fault == nil && awaitsMarks(w, images, summary.Instances) {
 		if confirm, err := s.advance(ctx, w, images); err != nil {
 			alarms = append(alarms, s.unusable(name, "", err.Error()))
 		} else {
@@ -147,7 +147,7 @@ func (s *Service) seal(spec vm.Spec) error {
 	if len(open) == 0 {
 		return nil
 	}
-	existing, err := s.Hypervisor.Find() // the agent's view can lack an instance that has just started
+	existing, err := s.Hypervisor.Find() // the agent's summary can lack an instance that has just started
 	if err != nil || slices.ContainsFunc(existing, func(c vm.Instance) bool { return c.Guest == spec.Name }) {
 		return err
 	}

@@ -16,9 +16,9 @@ import (
 
 // This file has the steps by which a move reverses a mirror (migrate/DESIGN.md, "Local disks").
 
-// Settle prepares the guest's mirror to the host to for the switchover of a move. It returns once that host has answered
-// a request, and all writes that the guest has issued so far. Until ctx ends, the mirror sends QEMU no commands, and
-// opens a closed link only for a write.
+// Settle prepares the guest's mirror to the host to for the switchover of a move. It returns once that host has
+// answered a request, and all writes that the guest has issued so far. Until ctx ends, the mirror sends QEMU no
+// commands, and opens a closed link only for a write.
 func (k *Keeper) Settle(ctx context.Context, guest, to string) error {
 	m := k.mirror(guest)
 	if err := m.completeOn(to); err != nil {

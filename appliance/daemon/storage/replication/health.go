@@ -115,8 +115,8 @@ func (d DiskSpace) Read(context.Context) (alarms []api.Alarm, _ error) {
 	return alarms, nil
 }
 
-// shortage describes the lack of space on a file system, or returns "". All values are in bytes. unreserved is the space
-// that the mirrored images can still need.
+// shortage describes the lack of space on a file system, or returns "". All values are in bytes. unreserved is the
+// space that the mirrored images can still need.
 func shortage(free, size, unreserved int64) string {
 	switch {
 	case free < min(size/20, 4<<30):

@@ -15,10 +15,11 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A daemon that hangs keeps the lock and the connections of its mirrors, so StandIn could not answer QEMU. The mirror of
-// an impatient instance therefore lends their descriptors to StandIn, again and again. If that stops, StandIn notifies the
-// mirror, shuts the connections down, and answers under the mirror's lock. When the daemon continues, it replaces the
-// mirror, as it does after a restart. The new mirror gets the lock only after StandIn has closed its descriptor.
+// A daemon that hangs keeps the lock and the connections of its mirrors, so StandIn could not answer QEMU. The mirror
+// of an impatient instance therefore lends their descriptors to StandIn, again and again. If that stops, StandIn
+// notifies the mirror, shuts the connections down, and answers under the mirror's lock. When the daemon continues, it
+// replaces the mirror, as it does after a restart. The new mirror gets the lock only after StandIn has closed its
+// descriptor.
 
 const (
 	// loanSocket is the name of the socket in an instance's directory on which its mirror lends the descriptors.

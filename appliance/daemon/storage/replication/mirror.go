@@ -345,7 +345,8 @@ func (m *mirror) reserve() {
 }
 
 // finish releases the mirror's resources. If the instance has ended with the replica equal to its disks, it records
-// that for the next instance or for the mirror in the other direction. It returns the receipt of a guest that has stopped.
+// that for the next instance or for the mirror in the other direction. It returns the receipt of a guest that has
+// stopped.
 func (m *mirror) finish(cause error) *receipt {
 	defer close(m.done)
 	// An ended QEMU may have left its notice of disconnection in the sockets.

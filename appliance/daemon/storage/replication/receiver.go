@@ -171,8 +171,8 @@ func (p *Receiver) openReceiptPath(guest string) string {
 	return filepath.Join(p.Config.Current().RunDir, guest+".lineage")
 }
 
-// takeReceipt closes the guest's images if they are open, and returns their valid receipt or nil. It removes the receipt's
-// files. The slot must be locked.
+// takeReceipt closes the guest's images if they are open, and returns their valid receipt or nil. It removes the
+// receipt's files. The slot must be locked.
 func (p *Receiver) takeReceipt(s *slot, spec vm.Spec) (*receipt, error) {
 	r, open := s.left.Swap(nil), p.openReceiptPath(spec.Name)
 	if s.session != nil {

@@ -51,8 +51,9 @@ func (m *mirror) mayWriteAlone(s replicated.State, waited bool) bool {
 	})
 }
 
-// impatient reports whether briefLimit applies to the instance's writes. That is so if the guest does not fail over to its
-// replica by itself, like a protection whose partner runs on the replica's server. A move needs the replica, though.
+// impatient reports whether briefLimit applies to the instance's writes. That is so if the guest does not fail over to
+// its replica by itself, like a protection whose partner runs on the replica's server. A move needs the replica,
+// though.
 func (m *mirror) impatient() bool {
 	s, g, current := m.current()
 	_, moving := s.Moves[m.guest]

@@ -64,8 +64,8 @@ func reserveOpen(i diskmark.Image) error {
 	return reserve(i.Path, 0)
 }
 
-// keptFree returns how many bytes the replica of guest must leave free on the file system of dir. That is the space into
-// which the images of this host's own guests can still grow. A guest that moves here is about to be one of them.
+// keptFree returns how many bytes the replica of guest must leave free on the file system of dir. That is the space
+// into which the images of this host's own guests can still grow. A guest that moves here is about to be one of them.
 func (p *Receiver) keptFree(guest, dir string) (bytes int64) {
 	s := p.State()
 	var fsys unix.Stat_t

@@ -125,7 +125,8 @@ func (s *story) announceWebPage() {
 	}
 }
 
-// frontendsKilled tests all channels, and then kills their processes again and again, for longer than the failover delay.
+// frontendsKilled tests all channels, and then kills their processes again and again, for longer than the failover
+// delay.
 func (s *story) frontendsKilled() error {
 	packages := s.site.Machines.(*refsite.Packages)
 	delay, err := s.failoverDelay()

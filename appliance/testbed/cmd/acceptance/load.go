@@ -103,8 +103,8 @@ func (s *story) timedMove(load bool) (ms float64, err error) {
 	return ms, nil
 }
 
-// startLoad connects the clients and starts the floods. stop ends them, and describes what they have done. It returns an
-// error if a client was disconnected.
+// startLoad connects the clients and starts the floods. stop ends them, and describes what they have done. It returns
+// an error if a client was disconnected.
 func (s *story) startLoad() (stop func() (string, error), err error) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var clients sync.WaitGroup

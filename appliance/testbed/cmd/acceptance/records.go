@@ -320,7 +320,7 @@ func (c capture) checkPlace(field string, place evidence.Place, t time.Time) err
 	return fmt.Errorf("%s: %s is on %q; it published from %s", field, place.Guest, place.Host, seen.Source())
 }
 
-// checkMove compares the outcome and the migration process's figures of a move with the capture.
+// checkMove compares the outcome and the migrator's figures of a move with the capture.
 func (c capture) checkMove(r evidence.Record, guest string) error {
 	p, moved := periodOf(r).widen(c.lag()), false
 	for before, after := range changes(within(c.reports[guest], p)) {
@@ -344,7 +344,7 @@ func (c capture) checkMove(r evidence.Record, guest string) error {
 		inRange("total_s", figures.TotalS, figures.StopMs/1000, p.length().Seconds()))
 }
 
-// checkStop compares a migration process's figure for a stop of the guest during p with the capture.
+// checkStop compares a migrator's figure for a stop of the guest during p with the capture.
 func (c capture) checkStop(guest string, ms float64, p period) error {
 	// The stop includes the requests to QEMU, during which the guest can still send or send again.
 	return inRange("stop_ms", ms, 0, milliseconds(max(gapsEnding(c.reports[guest], p).length(), c.budget)))

@@ -92,11 +92,11 @@ var steps = []step{{
 func listSteps(out io.Writer) {
 	fmt.Fprintln(out, "\nmake acceptance ONLY=STEP,STEP (* also in make demo; install and records always run)")
 	for _, st := range steps {
-		mark := " "
+		symbol := " "
 		if st.demo {
-			mark = "*"
+			symbol = "*"
 		}
-		fmt.Fprintf(out, "%s %-15s %s\n", mark, st.name, st.title)
+		fmt.Fprintf(out, "%s %-15s %s\n", symbol, st.name, st.title)
 	}
 }
 
@@ -334,7 +334,8 @@ func (s *story) failingDisk() error {
 	)
 }
 
-// evacuate waits for warm standbys of the host's guests, lets its disk fail, and checks that the moves use the standbys.
+// evacuate waits for warm standbys of the host's guests, lets its disk fail, and checks that the moves use the
+// standbys.
 func (s *story) evacuate(host string) error {
 	guests, standbys := s.guestsOn(host, refsite.Guests), map[string]string{}
 	err := s.awaitStatus("warm standbys", func(status api.Status) error {

@@ -71,7 +71,7 @@ func (s *story) runSteps(steps []step) error {
 	return nil
 }
 
-// diagnose prints the site's own view after a failure.
+// diagnose prints the site's own status after a failure.
 func (s *story) diagnose() {
 	s.logf("the step has failed; the site reports:")
 	for _, command := range []string{"status", "history"} {

@@ -50,7 +50,7 @@ type panel struct {
 	Title   string
 	Bars    []bar
 	Missing []label
-	Mark    *label
+	Limit   *label
 }
 
 type label struct {
@@ -116,17 +116,17 @@ func (c comparison) draw() drawing {
 
 func barTop(i int) float64 { return float64(headHeight + rowHeight*i + (rowHeight-barHeight)/2) }
 
-// panel draws one metric for all methods. mark is the position of the budget line, or 0 for no line.
-func (c comparison) panel(column int, title, format string, unit, mark float64, of func(summary) spread) panel {
+// panel draws one metric for all methods. limit is the position of the budget line, or 0 for no line.
+func (c comparison) panel(column int, title, format string, unit, limit float64, of func(summary) spread) panel {
 	left := float64(nameWidth + column*panelWidth)
-	most := mark
+	most := limit
 	for _, m := range c.methods {
 		most = max(most, of(m).max*unit)
 	}
 	x := func(v float64) float64 { return left + barsWidth*v/max(most, 1e-9) }
 	p := panel{X: left, Title: title}
-	if mark > 0 {
-		p.Mark = &label{X: x(mark), Text: fmt.Sprintf("budget: "+format, mark)}
+	if limit > 0 {
+		p.Limit = &label{X: x(limit), Text: fmt.Sprintf("budget: "+format, limit)}
 	}
 	for i, m := range c.methods {
 		s, top := of(m), barTop(i)

@@ -21,7 +21,7 @@ const (
 	ourLimitS       = 60 // the same time limit as for QEMU's methods
 )
 
-// end is the migration process (migrator) on the source or the destination of a move, with its measurements.
+// end is the migrator on the source or the destination of a move, with its measurements.
 type end struct {
 	*pair.Migrator
 	firstPass time.Duration // time to go through the guest's memory once; read it only after Done is closed
@@ -41,7 +41,7 @@ func (g *rig) expectMove() (*end, string, error) {
 	return &end{Migrator: source}, dir, nil
 }
 
-// onEvent handles an event from the source's migration process. It records how long the first pass over the guest's
+// onEvent handles an event from the source's migrator. It records how long the first pass over the guest's
 // memory took.
 func (e *end) onEvent(event migratorapi.Event) {
 	if event.Pass != nil {
@@ -52,7 +52,7 @@ func (e *end) onEvent(event migratorapi.Event) {
 // ramBytes returns an upper bound for the RAM size in the migration stream, including video memory, firmware and ROMs.
 func (g *rig) ramBytes() uint64 { return uint64(g.load.memoryMiB()+64) << 20 }
 
-// migrateOurs moves the guest with Bumpless's own migration processes (migrators) instead of QEMU's built-in migration.
+// migrateOurs moves the guest with Bumpless's own migrators instead of QEMU's built-in migration.
 // The source's process must already have been started.
 func (g *rig) migrateOurs(
 	ctx context.Context, policy string, budgetMs int, source *end, dir string, m *measurement,
@@ -119,7 +119,7 @@ func await(ctx context.Context, ends ...*pair.Migrator) error {
 	return nil
 }
 
-// note copies the results of the source's and the destination's migration process into the benchmark's result row.
+// note copies the results of the source's and the destination's migrator into the benchmark's result row.
 func (m *measurement) note(source, destination *end) {
 	m.row.MigratorCPUS = source.CPUSeconds() + destination.CPUSeconds()
 	m.row.FirstPassS = source.firstPass.Seconds()

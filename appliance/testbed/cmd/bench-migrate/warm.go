@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// warmBytes is how much free memory the benchmark touches before it measures. It is more than both migration processes
+// warmBytes is how much free memory the benchmark touches before it measures. It is more than both migrators
 // and the guest's workload allocate during a migration.
 const warmBytes = 384 << 20
 

@@ -182,7 +182,7 @@ func (s *site) doOn(host string, words ...string) error {
 
 func (s *site) command(words ...string) func() error { return func() error { return s.do(words...) } }
 
-// describe writes the site's view of itself to the log.
+// describe writes the site's status to the log.
 func (s *site) describe() {
 	for _, host := range servers {
 		_ = s.doOn(host, "status") // the host may be off

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// stopMs returns how long the guest was stopped, in ms. The migration process and QEMU each report this time, and
+// stopMs returns how long the guest was stopped, in ms. The migrator and QEMU each report this time, and
 // stopMs takes the longer one.
 func (r Row) stopMs() float64 { return max(r.StopMs, r.QEMUStopMs) }
 

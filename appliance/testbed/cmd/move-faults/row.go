@@ -25,8 +25,8 @@ type Row struct {
 	// may exceed the downtime budget.
 	Unanswered bool   `json:"unanswered,omitempty"`
 	RunsAt     string `json:"runs_at"` // source or destination: where the guest is afterwards
-	// StopMs is the time from the stop command until the guest ran again, as reported by the source's migration
-	// process. It is 0 if that process never stopped the guest, died, or does not know where the guest runs.
+	// StopMs is the time from the stop command until the guest ran again, as reported by the source's migrator. It is 0
+	// if that process never stopped the guest, died, or does not know where the guest runs.
 	StopMs float64 `json:"stop_ms"`
 	// QEMUStopMs is the time from the source QEMU's STOP event to the first RESUME event of either QEMU.
 	QEMUStopMs float64 `json:"qemu_stop_ms"`

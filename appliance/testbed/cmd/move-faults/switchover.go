@@ -199,7 +199,7 @@ func (s *switchover) configs() (migratorapi.SourceConfig, migratorapi.Destinatio
 	return sc, dc
 }
 
-// addresses returns the addresses that the source's migration process must dial, one per LAN. If the fault is injected
+// addresses returns the addresses that the source's migrator must dial, one per LAN. If the fault is injected
 // by TCP proxies, it starts them and returns their addresses instead of the destination's.
 func (s *switchover) addresses() ([]string, error) {
 	list, err := s.destination.Addresses()
@@ -217,7 +217,7 @@ func (s *switchover) addresses() ([]string, error) {
 	return list, nil
 }
 
-// follow handles the events of both migration processes until the source's process exits. It permits the source to stop
+// follow handles the events of both migrators until the source's process exits. It permits the source to stop
 // the guest, as the daemon would, and injects the fault.
 func (s *switchover) follow(ctx context.Context) error {
 	for {
@@ -288,9 +288,9 @@ func (s *switchover) isTransient() bool {
 	return s.trial.phase == migratorapi.Streaming || s.trial.phase == migratorapi.AskingStop
 }
 
-// settle decides where the guest runs after the source's migration process has exited, as the daemons would
-// (appliance/daemon/guests/moves, commitretry.go; ha/agent, moves.go). If the source has not handed the guest over, the guest
-// resumes there. Otherwise settle resends the COMMIT message that lets the destination run the guest. If the
+// settle decides where the guest runs after the source's migrator has exited, as the daemons would
+// (appliance/daemon/guests/moves, commitretry.go; ha/agent, moves.go). If the source has not handed the guest over, the
+// guest resumes there. Otherwise settle resends the COMMIT message that lets the destination run the guest. If the
 // destination's instance still does not run, settle kills it and then resumes the guest on the source.
 func (s *switchover) settle(ctx context.Context) error {
 	s.noteResult()

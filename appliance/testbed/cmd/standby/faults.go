@@ -220,7 +220,7 @@ func (s *site) beforeMove(r *Round, inject func() error) (err error) {
 	if err != nil {
 		return err
 	}
-	// The status lags behind the fault by up to two reports of the migration process.
+	// The status lags behind the fault by up to two reports of the migrator.
 	reported := time.Now().Add(2 * time.Second)
 	return errors.Join(inject(), sleep(s.ctx, time.Until(reported)))
 }

@@ -22,7 +22,7 @@ func (p process) file(name string) string { return fmt.Sprintf("/proc/%d/%s", p.
 
 func isQEMU(p process) bool { return strings.Contains(p.args[0], "qemu-system") }
 
-// isMigrator returns a function that accepts migration processes with one of the roles.
+// isMigrator returns a function that accepts migrators with one of the roles.
 func isMigrator(roles ...string) func(process) bool {
 	return func(p process) bool {
 		return len(p.args) > 2 && p.args[1] == "migrator" && slices.Contains(roles, p.args[2])

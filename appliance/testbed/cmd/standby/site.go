@@ -198,7 +198,7 @@ func (s *site) move() (string, error) {
 	return a.Operation, err
 }
 
-// outcome waits for the end of a move. The Result is empty if the source's migration process has reported none.
+// outcome waits for the end of a move. The Result is empty if the source's migrator has reported none.
 func (s *site) outcome(id string) (end api.Progress, r migratorapi.Result, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()

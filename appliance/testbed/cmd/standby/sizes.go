@@ -41,7 +41,7 @@ type Move struct {
 	BlackoutMs float64 `json:"blackout_ms"`
 	// BeforeS is the time for what precedes the move: warming the standby, or preparing multifd's destination.
 	BeforeS float64 `json:"before_s,omitempty"`
-	// SourceMiB and DestinationMiB are the peaks of the migration processes' memory, their page caches included.
+	// SourceMiB and DestinationMiB are the peaks of the migrators' memory, their page caches included.
 	SourceMiB      float64 `json:"source_mib,omitempty"`
 	DestinationMiB float64 `json:"destination_mib,omitempty"`
 	// CPUS is the CPU time of each kind of process during a move without a standby, in seconds.

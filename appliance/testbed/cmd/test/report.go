@@ -77,7 +77,8 @@ func (r *report) passed(p part) bool {
 func (r *report) add(x result) error {
 	r.results[x.Name] = x
 	var list []result
-	page := fmt.Appendf(nil, "# make %s\n\n| part | commit | date (UTC) | time | result |\n|---|---|---|---|---|\n", r.tier)
+	page := fmt.Appendf(nil, "# make %s\n\n| part | commit | date (UTC) | time | result |\n|---|---|---|---|---|\n",
+		r.tier)
 	for _, p := range shardsOf(r.tier) {
 		x, ran := r.results[p.name]
 		if !ran {

@@ -20,7 +20,9 @@ import (
 // runParts builds and runs the groups of tests one after the other, so that neither the compiler nor another group
 // takes CPU time from a running test cluster. It adds each result to the report. With resume, it skips the parts that
 // have passed. An interrupted part has no result.
-func runParts(ctx context.Context, chosen []part, assigned map[string][]test, r *report, resume bool) ([]result, error) {
+func runParts(
+	ctx context.Context, chosen []part, assigned map[string][]test, r *report, resume bool,
+) ([]result, error) {
 	var results []result
 	for _, p := range chosen {
 		if resume && r.passed(p) {

@@ -114,7 +114,8 @@ func (m *menu) printLink() error {
 	return nil
 }
 
-// tend boots the hosts that their watchdogs have reset, prints the changes on the station bus, and drops old recordings.
+// tend boots the hosts that their watchdogs have reset, prints the changes on the station bus, and drops old
+// recordings.
 func (m *menu) tend() {
 	errs := []error{m.site.forget()}
 	for _, host := range refsite.Hosts {

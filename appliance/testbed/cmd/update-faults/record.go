@@ -18,12 +18,12 @@ import (
 const (
 	diskBefore, flashBefore = "disk-before.img", "vars-before.fd"
 	kernelAfter             = "update.efi"
-	marksFile               = "marks.json"
+	milestonesFile          = "milestones.json"
 )
 
-// marks holds the sizes, in bytes, that the logs of disk writes and firmware flash writes had at certain moments of an
-// update. An update writes the flash, then the disk, then the flash again, and waits for each step to finish.
-type marks struct {
+// milestones holds the sizes, in bytes, that the logs of disk writes and firmware flash writes had at certain moments
+// of an update. An update writes the flash, then the disk, then the flash again, and waits for each step to finish.
+type milestones struct {
 	DiskBegan, FlashBegan int64 // when the install command was typed
 	FlashMiddle           int64 // sampled while the update was writing the disk
 }
@@ -73,7 +73,7 @@ func record(image, bundle, out string, logf func(string, ...any)) error {
 	}
 	logf("the machine has started")
 	time.Sleep(5 * time.Second) // wait until the running version is marked as good
-	began := marks{DiskBegan: size(out, "disk.log"), FlashBegan: size(out, "vars.log")}
+	began := milestones{DiskBegan: size(out, "disk.log"), FlashBegan: size(out, "vars.log")}
 	if err := m.Type("install update"); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func record(image, bundle, out string, logf func(string, ...any)) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(out, marksFile), text, 0o644)
+	return os.WriteFile(filepath.Join(out, milestonesFile), text, 0o644)
 }
 
 // rootWriteThreshold is an amount of disk writes, in bytes, that the machine exceeds only when an update writes the new

@@ -47,13 +47,13 @@ func (s stream) index(size int64) int {
 }
 
 func openRecording(dir string) (r *recording, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, marksFile))
+	text, err := os.ReadFile(filepath.Join(dir, milestonesFile))
 	if err != nil {
 		return nil, err
 	}
-	var m marks
+	var m milestones
 	if err := json.Unmarshal(text, &m); err != nil {
-		return nil, fmt.Errorf("%s: %w", marksFile, err)
+		return nil, fmt.Errorf("%s: %w", milestonesFile, err)
 	}
 	r = &recording{dir: dir}
 	if r.disk, err = openStream(filepath.Join(dir, "disk.log")); err != nil {

@@ -27,7 +27,7 @@ func (c *fakeCluster) audit(host string, args ...string) (api.SiteTrail, int) {
 	return line.Audit, status
 }
 
-// awaitEntry waits until `audit` with these arguments lists an entry that matches.
+// awaitEntry waits until `history audit` with these arguments lists an entry that matches.
 func (c *fakeCluster) awaitEntry(matches func(trail.Entry) bool, args ...string) {
 	c.t.Helper()
 	for ctx := within(c.t); ; time.Sleep(200 * time.Millisecond) {

@@ -24,8 +24,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// An attacker with a laptop in LAN A has the keys of the witness, of a server, of a host that is not a member, and of an
-// engineer.
+// An attacker with a laptop in LAN A has the keys of the witness, of a server, of a host that is not a member, and of
+// an engineer.
 func TestE2EStolenKeysAreLimitedAndStayRevoked(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()

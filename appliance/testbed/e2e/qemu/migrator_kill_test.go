@@ -8,7 +8,7 @@ import (
 )
 
 // killBudgetMs is the downtime budget in these tests. It leaves enough time to kill a process in a chosen phase of the
-// move. The test pauses a migration process in that phase; as the paused process notices nothing, the move ends only
+// move. The test pauses a migrator in that phase; as the paused process notices nothing, the move ends only
 // when the budget expires.
 const killBudgetMs = 1500
 
@@ -67,7 +67,7 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 			if source != nil {
 				outcome = source.Outcome
 			}
-			// If a migration process is killed after the guest has resumed on the destination, it may or may not have
+			// If a migrator is killed after the guest has resumed on the destination, it may or may not have
 			// reported its result.
 			if outcome != f.outcome && !f.to {
 				t.Errorf("the source reports %+v; want outcome %q", source, f.outcome)
@@ -77,7 +77,7 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 				where = m.to
 			}
 			m.runsOnlyOn(where)
-			// Killing a process causes only a short blackout of the guest, because the other host's migration process
+			// Killing a process causes only a short blackout of the guest, because the other host's migrator
 			// or the daemon notices the death.
 			seen := m.observer.Between(m.settings.GocbRef, injected, time.Now())
 			if gap, _ := seen.LargestGap(); gap > resumeWait {

@@ -24,7 +24,7 @@ import (
 	"bumpless/migrate/migratorapi"
 )
 
-// rig simulates two hosts without daemons. Each host can run QEMU and a migration process (migrator), and has a station
+// rig simulates two hosts without daemons. Each host can run QEMU and a migrator, and has a station
 // bus. The rig tests the mechanics of a move, not the daemons' decision to allow one.
 type rig struct {
 	t        *testing.T
@@ -147,7 +147,7 @@ func (r *rig) within(d time.Duration) context.Context {
 	return ctx
 }
 
-// side is the migration process on one host of a move. The test controls it through its pipes, as the daemon would.
+// side is the migrator on one host of a move. The test controls it through its pipes, as the daemon would.
 type side struct {
 	t      *testing.T
 	name   string
@@ -205,7 +205,7 @@ func (r *rig) start(role string, config any) *side {
 	return s
 }
 
-// until returns the first event of the migration process for which ok returns true, or nil if the process exits first.
+// until returns the first event of the migrator for which ok returns true, or nil if the process exits first.
 func (s *side) until(what string, ok func(migratorapi.Event) bool) *migratorapi.Event {
 	s.t.Helper()
 	limit := time.After(2 * time.Minute)
@@ -321,7 +321,7 @@ const budgetMs = 300
 // a guest whose migrator died.
 const resumeWait = 2 * time.Second
 
-// settle waits for both migration processes to exit, then decides where the guest runs, as the daemons would (see
+// settle waits for both migrators to exit, then decides where the guest runs, as the daemons would (see
 // package ha/agent). If the source has not handed the guest over, the guest continues there. Otherwise the guest stays
 // on the destination if it is running there. If it is not, settle kills the destination's instance and then resumes the
 // guest on the source.

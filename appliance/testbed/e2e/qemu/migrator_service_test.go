@@ -141,7 +141,7 @@ func TestE2EAMoveLeavesTheServiceOnItsLinkAlone(t *testing.T) {
 	}
 }
 
-// Other traffic on the LAN uses six times the bandwidth that is reserved for it. The migration process must measure
+// Other traffic on the LAN uses six times the bandwidth that is reserved for it. The migrator must measure
 // that traffic and leave enough bandwidth for it.
 func TestE2EAServiceLargerThanItsReserveIsLeftAloneToo(t *testing.T) {
 	r := newServiceRig(t)

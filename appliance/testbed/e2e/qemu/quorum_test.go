@@ -44,7 +44,7 @@ func (c *testCluster) signalDaemon(host, pid, signal string) error {
 // downtime budget. With a budget of 2.5 s it must refuse once 3 s of the 5 s lease are left, so there is still time to
 // renew the lease before the guest is killed. The test then restores the links, and accepts three outcomes. The move
 // continues under the renewed lease; or it is refused because the destination was unreachable too long; or the
-// migration process notices the broken link first and the move is retried.
+// migrator notices the broken link first and the move is retried.
 func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 	c := newClusterWith(t, 2500*time.Millisecond, DefaultTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
@@ -99,7 +99,7 @@ func patientTiming() Timing {
 }
 
 // The cluster loses its quorum just after the source was allowed to stop the guest. The rest of the move needs no
-// quorum. If the two migration processes stay connected, the move completes. If the source loses all links, the move is
+// quorum. If the two migrators stay connected, the move completes. If the source loses all links, the move is
 // rolled back. The result is written to the Raft log later.
 func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 	c := newClusterWith(t, testBudget, patientTiming())
@@ -228,7 +228,7 @@ func TestE2EQuorumLossAfterCommitLeavesOneInstance(t *testing.T) {
 		}
 		gap, _ := c.since(began).LargestGap()
 		t.Logf("%v lost after COMMIT: the guest, which was on %s, runs on %s; largest gap %v", lost, from, where, gap)
-		// The fault that removed the quorum also cut the link between the two migration processes. So the outcome of
+		// The fault that removed the quorum also cut the link between the two migrators. So the outcome of
 		// the move may stay unknown until the hosts reconnect.
 		if limit := testBudget + 1800*time.Millisecond + 2*time.Second; gap > limit {
 			t.Errorf("%v lost: the guest was out for %v; want at most %v", lost, gap, limit)

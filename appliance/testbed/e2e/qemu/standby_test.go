@@ -95,7 +95,7 @@ func TestE2EAFailingHostIsEvacuatedFromAWarmStandby(t *testing.T) {
 	c.evacuatedFrom(c.warm(hostA, ""))
 }
 
-// killMigrator kills the migration process of a standby on a host.
+// killMigrator kills the migrator of a standby on a host.
 func (c *testCluster) killMigrator(host, standby, role string) {
 	c.t.Helper()
 	pid, err := os.ReadFile(filepath.Join(filepath.Dir(c.Socket(host)), "moves", standby, role+".pid"))

@@ -58,8 +58,8 @@ func TestE2EBootedGuestOutlivesAFullReplicaDiskAndAPowerCutInAMove(t *testing.T)
 	l.keptItsWrites(ref, last)
 }
 
-// The disk is declared local. After the guest was added, both servers get the same folder, as from an NFS mount. The site
-// may refuse a move. However a move ends, the guest's next boot must find its data.
+// The disk is declared local. After the guest was added, both servers get the same folder, as from an NFS mount. The
+// site may refuse a move. However a move ends, the guest's next boot must find its data.
 func TestE2EBootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 	const sizeMiB, usedMiB = 64, 4
 	l := newDiskLab(t, nil)

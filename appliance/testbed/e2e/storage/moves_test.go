@@ -107,7 +107,7 @@ func TestE2EReplicaOutlivesMovesThatDoNotSucceed(t *testing.T) {
 		act     func() error
 	}{
 		{"cancelled", func() error { _, err := l.try(hostA, "operation", "cancel", "vm"); return err }},
-		// If the migration process is late with its rollback, the daemon resumes the guest, and the move has failed.
+		// If the migrator is late with its rollback, the daemon resumes the guest, and the move has failed.
 		{"rolled-back|failed", func() error {
 			q, err := qmp.Dial(within(t), filepath.Join(l.instanceDir(hostB, "vm"), vm.DaemonSocket))
 			if err != nil {

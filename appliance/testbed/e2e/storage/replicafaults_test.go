@@ -91,7 +91,8 @@ func TestE2EReplicaThatWasTamperedWithIsLostAndRebuilt(t *testing.T) {
 	}
 }
 
-// The replica's file is deleted just before the guest's server fails. The guest must run again when that server is back.
+// The replica's file is deleted just before the guest's server fails. The guest must run again when that server is
+// back.
 func TestE2EGuestWhoseReplicaIsGoneWaitsForItsServer(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(16, 16)

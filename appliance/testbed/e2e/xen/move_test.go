@@ -58,7 +58,7 @@ func (l *beatLog) gap(since time.Time) (longest, at time.Duration) {
 	return longest, at
 }
 
-// mover moves a guest between two Xen hosts. It starts the migration processes (migrators) itself, as the daemons would.
+// mover moves a guest between two Xen hosts. It starts the migrators itself, as the daemons would.
 type mover struct {
 	t     *testing.T
 	files map[*Host]link.Files
@@ -67,7 +67,7 @@ type mover struct {
 	n     int
 }
 
-// killed stands for the outcome of a move in which the test kills the source's migration process once the destination
+// killed stands for the outcome of a move in which the test kills the source's migrator once the destination
 // has reported that it is ready to run the guest.
 const killed migratorapi.Outcome = "killed"
 

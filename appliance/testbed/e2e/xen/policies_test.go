@@ -37,8 +37,9 @@ func setting(t *testing.T, name, otherwise string) int {
 	return n
 }
 
-// This benchmark moves the same guest over the same LAN with plain `xl migrate`, and with each migration policy from the
-// research literature. The methods take turns. It prints the medians of the bytes sent, the total time and the blackout.
+// This benchmark moves the same guest over the same LAN with plain `xl migrate`, and with each migration policy from
+// the research literature. The methods take turns. It prints the medians of the bytes sent, the total time and the
+// blackout.
 //
 // An emulated CPU is so slow that it limits every method. So the LAN is shaped to MBIT Mbit/s, at which it limits
 // `xl migrate`, as on real hardware. MBIT=0 removes the limit.

@@ -25,7 +25,7 @@ type death struct {
 
 // Each case kills one process of a move. Until the source hands the guest over with the COMMIT message, the guest must
 // continue on the source. After that it must run on the destination, whichever process dies. If the destination's
-// migration process dies before the guest is stopped, the source assumes a LAN failure and retries the move over the
+// migrator dies before the guest is stopped, the source assumes a LAN failure and retries the move over the
 // other LAN.
 var deaths = []death{
 	{source, starting, source},
@@ -67,7 +67,7 @@ func (d death) restartsGuest() bool {
 }
 
 // committing is the step of a move in which the source has given up the guest, but its COMMIT message has not reached
-// the destination's migration process.
+// the destination's migrator.
 const committing = "committing"
 
 // stepAt returns the side (source or destination) whose xl process performs the given step of a migration.

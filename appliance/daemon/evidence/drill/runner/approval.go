@@ -12,8 +12,8 @@ import (
 )
 
 // If drill_approval_s is set, a drill that a user requests waits on the receiving host until a second user approves it
-// through any host. Scheduled drills need no approval: they are part of the configuration, and the drill's audit record
-// contains the configuration's hash.
+// through any host. Scheduled drills need no approval: they are part of the configuration, and the drill's signed
+// record contains the configuration's hash.
 
 // awaitApproval waits until a second user approves the drill, if approval is required.
 func (c *Runner) awaitApproval(

@@ -13,7 +13,7 @@ import (
 
 // Hold takes the lock in the cluster state that allows only one drill at a time in the site, and keeps renewing it. If
 // a renewal does not succeed in time, the returned context held is cancelled with drill.ErrLost. The Raft leader then
-// takes over: it undoes the drill's fault and writes its audit record.
+// takes over: it undoes the drill's fault and writes its signed record.
 func (c drillSite) Hold(
 	ctx context.Context, by api.Caller, r api.DrillRequest,
 ) (held context.Context, end func(), err error) {

@@ -62,7 +62,7 @@ type Import struct {
 // and the guests before it.
 func (f Import) Read(site config.Site, sources []Source) (all []importer.Imported, err error) {
 	if !slices.Contains([]string{"", config.DiskShared, config.DiskLocal}, f.Disks) {
-		return nil, api.Misuse("guest: --disks %.40q: want shared or local", f.Disks)
+		return nil, api.Misuse("guest add: --disks %.40q: want shared or local", f.Disks)
 	}
 	for _, from := range sources {
 		one, err := f.read(from, site)
@@ -138,10 +138,10 @@ const noIED = "none"
 func (f Import) addStreams(guests []importer.Imported) error {
 	for name := range f.IEDs {
 		if f.SCD == "" {
-			return api.Misuse("guest: --ied needs --scd")
+			return api.Misuse("guest add: --ied needs --scd")
 		}
 		if !slices.ContainsFunc(guests, func(m importer.Imported) bool { return m.Guest.Name == name }) {
-			return api.Misuse("guest: --ied: the files define no guest named %.60q", name)
+			return api.Misuse("guest add: --ied: the files define no guest named %.60q", name)
 		}
 	}
 	if f.SCD == "" {
@@ -181,7 +181,7 @@ func (f Import) addStreams(guests []importer.Imported) error {
 func (f Import) complete(from Source) (text string, err error) {
 	for i, name := range []string{"network", "disks"} {
 		if []bool{len(f.Networks) > 0, f.Disks != ""}[i] {
-			return "", api.Misuse("guest: --%s is for files of libvirt; "+
+			return "", api.Misuse("guest add: --%s is for files of libvirt; "+
 				"%s is a guest definition, so set the value in that file", name, from.Name)
 		}
 	}
@@ -198,7 +198,7 @@ func (f Import) complete(from Source) (text string, err error) {
 			continue
 		}
 		if text, err = importer.AddField(text, one.field, one.value); err != nil {
-			return "", api.Misuse("guest: --%s: %s: %v", one.flag, from.Name, err)
+			return "", api.Misuse("guest add: --%s: %s: %v", one.flag, from.Name, err)
 		}
 	}
 	return text, nil

@@ -25,7 +25,7 @@ func (f Import) applySettings(site config.Site, m *importer.Imported) error {
 	for _, entry := range f.Set {
 		match := setting.FindStringSubmatch(entry)
 		if match == nil || slices.Contains(ownSource, match[1]) {
-			return api.Misuse("guest: --set %.60q: want FIELD=VALUE, with a field of a guest other than %s", entry,
+			return api.Misuse("guest add: --set %.60q: want FIELD=VALUE, with a field of a guest other than %s", entry,
 				strings.Join(ownSource, ", "))
 		}
 		// In the canonical form, a field ends before the next line that is not indented.

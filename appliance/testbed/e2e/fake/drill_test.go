@@ -45,7 +45,7 @@ func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	}
 }
 
-// The outage that the drill reports must agree with what the test bed saw on the station bus, and every view of the
+// The outage that the drill reports must agree with what the test bed saw on the station bus, and every form of the
 // drill must show the same verdict.
 func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 	const boot = 5 * time.Second

@@ -318,6 +318,10 @@ func errorReference(t *testing.T, p *page) {
 			}
 		}
 	}
+	fitCode := regexp.MustCompile(`Reason\{Name: "([a-z-]+)"`) // Apply refuses with the name of an obstacle
+	for _, m := range fitCode.FindAllStringSubmatch(read(t, "ha/plan/fit.go"), -1) {
+		used[m[1]] = true
+	}
 	same(t, "bumpless help refusals", listed, slices.Collect(maps.Keys(used)))
 }
 

@@ -114,7 +114,7 @@ var (
 		Latched:     true,
 		Title:       "The guest's kernel has panicked, or its own watchdog has expired.",
 		Consequence: "The guest does not work until it has booted again.",
-		Remedy:      "Check that it works again, and report the crash to its vendor.",
+		Remedy:      "Check that it works again. Send the output of `bumpless guest console GUEST` to its vendor.",
 	})
 	AlarmGuestPanicked = AlarmGuestCrashed.defineCause("panic", PriorityHigh, 0)
 	AlarmGuestWatchdog = AlarmGuestCrashed.defineCause("watchdog", PriorityHigh, 0)

@@ -207,11 +207,12 @@ var parts = []part{
 		match: in(testbed + "ceph"),
 	},
 	{
-		name:  restPart,
-		tier:  long,
-		about: "all tests of no other part: systemd, the fault harness, killed Xen migrators",
-		needs: "guest",
-		env:   []string{speedChecks},
+		name:   restPart,
+		tier:   long,
+		shards: 3,
+		about:  "all tests of no other part: systemd, the fault harness, killed Xen migrators",
+		needs:  "guest",
+		env:    []string{speedChecks},
 	},
 	{
 		name:   "xen",

@@ -77,20 +77,24 @@ func (l *Log) openOnDisk(damaged bool) (r *replica, err error) {
 		r, err = l.openReplica(l.cfg.Dir)
 	}
 	if errors.Is(err, store.ErrDamaged) || errors.Is(err, errSuperseded) {
-		if err = l.quarantine(err.Error()); err == nil {
+		if err = l.quarantine(err); err == nil {
 			r, err = l.openReplica(l.cfg.Dir)
 		}
 	}
 	return r, err
 }
 
-func (l *Log) quarantine(reason string) error {
+func (l *Log) quarantine(cause error) error {
+	reason, summary := cause.Error(), "it is damaged"
+	if errors.Is(cause, errSuperseded) {
+		summary = reason
+	}
 	folder, err := store.SetAside(l.cfg.Dir, reason, store.LogFiles...)
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("this host's Raft log was unusable and has been moved to %s; "+
-		"the host rejoins the site with a new log", folder)
+	text := fmt.Sprintf("this host's Raft log was unusable and has been moved to %s (%s); "+
+		"the host rejoins the site with a new log", folder, summary)
 	l.setHealth(func(h *Health) { h.SetAside = text })
 	l.cfg.Logger.Warn("quarantined an unusable Raft log", "folder", folder, "reason", reason)
 	return nil

@@ -8,7 +8,7 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Suite{
-		PerCPU:   2,
+		PerCPU:   4,
 		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
 		Longest:  "TestE2EWithAFenceFailoverBeginsWithinTwoSeconds",
 	}.Main(m)

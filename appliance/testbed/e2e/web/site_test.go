@@ -151,7 +151,7 @@ func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 			actions = append(actions, e.Action)
 		}
 	}
-	for _, want := range []string{"web/login", "alarm/acknowledge", "host/drain", "move/cancel", "host/resume"} {
+	for _, want := range []string{"web/login", "alarm/acknowledge", "host/drain", "operation/cancel", "host/resume"} {
 		if !slices.Contains(actions, want) {
 			t.Errorf("the audit trail has the actions %v from kim's browser; want %s", actions, want)
 		}

@@ -33,3 +33,14 @@ func TestHostToAddUsesConfiguration(t *testing.T) {
 		t.Errorf("hostToAdd(host-a) = %+v, %v; want %+v", got, err, want)
 	}
 }
+
+func TestNoNewLogBeginsBesideAnAbsentQuorum(t *testing.T) {
+	for _, c := range []struct {
+		absent, hosts int
+		allowed       bool
+	}{{0, 1, true}, {1, 2, false}, {1, 3, true}, {2, 3, false}, {2, 5, true}, {3, 5, false}} {
+		if err := mayBeginLog(c.absent, c.hosts); (err == nil) != c.allowed {
+			t.Errorf("mayBeginLog(%+v) = %v", c, err)
+		}
+	}
+}

@@ -72,6 +72,9 @@ func (b *Backend) missing(s replicated.State, site config.Site, g config.Guest) 
 	}
 	self, _ := site.Host(b.Self) // a member is in the configuration
 	spec, usedMiB := vm.SpecOf(site, self, g), 0
+	for i := range spec.Ports {
+		spec.Ports[i].Vhost = false // only a move needs vhost-net; a start does without it
+	}
 	if list, _ := b.Instances.Hypervisor.Missing(spec); len(list) > 0 {
 		return strings.Join(list, "; ")
 	}

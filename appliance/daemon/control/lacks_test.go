@@ -7,6 +7,9 @@ import (
 	"testing/synctest"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/guests/instances"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
@@ -62,5 +65,22 @@ func TestLackAlarms(t *testing.T) {
 		if slices.Sort(got); strings.Join(got, " ") != c.want {
 			t.Errorf("lackAlarms(%+v) names the hosts %q", c, got)
 		}
+	}
+}
+
+// withoutProgram is a hypervisor that needs no QEMU.
+type withoutProgram struct{ qemu.Runner }
+
+func (h *withoutProgram) Missing(s vm.Spec) ([]string, bool) { return h.Store.Missing(s) }
+
+func TestAStartDoesNotLackVhost(t *testing.T) {
+	defer func(device string) { vm.VhostNet = device }(vm.VhostNet)
+	vm.VhostNet = t.TempDir() + "/none"
+	b := Backend{Deps: Deps{Self: "a", Instances: &instances.Host{Deps: instances.Deps{Hypervisor: &withoutProgram{}}}}}
+	s := replicated.NewState()
+	s.Hosts["a"] = replicated.Host{Role: replicated.Server, Service: plan.InService}
+	g := config.Guest{Ports: []config.Port{{Vhost: true}}}
+	if got := b.missing(s, config.Site{}, g); got != "" || !g.Ports[0].Vhost {
+		t.Errorf("missing() = %q with the ports %+v; want no lack, and an unchanged definition", got, g.Ports)
 	}
 }

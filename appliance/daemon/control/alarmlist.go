@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -123,8 +124,10 @@ func selectAlarms(
 	exact := r.Exact || r.Subject != "" && slices.ContainsFunc(list, is)
 	for _, e := range list {
 		s := e.Subject
-		named := is(e) || !exact && e.ID == r.ID &&
-			(r.Subject == "" || slices.Contains([]string{s.Host, s.Group, s.Guest, s.Component}, r.Subject))
+		// The request may omit the cause, which ends the subject.
+		names := []string{s.Host, s.Group, s.Guest, s.Component, s.String()}
+		named := is(e) || !exact && e.ID == r.ID && (r.Subject == "" ||
+			slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name+"/", r.Subject+"/") }))
 		shown := e.HiddenBy == "" && e.Shelved == nil
 		if named && (action != replicated.Unshelve || e.Shelved != nil) || r.All && shown && e.Acknowledged == nil {
 			c.Alarms = append(c.Alarms, replicated.HandledAlarm{Key: e.Key(), Occurrence: e.Occurrence})

@@ -108,3 +108,13 @@ func TestSelectAlarms(t *testing.T) {
 		}
 	}
 }
+
+func TestAComponentSelectsTheAlarmsOfItsCauses(t *testing.T) {
+	list := []annunciator.Entry{{Alarm: api.NewAlarm(api.AlarmBridgeDelays, api.Subject{Host: "a", Component: "br0"}, "")}}
+	for subject, want := range map[string]int{"br0": 1, "a/br0": 1, "a/br0/delays": 1, "br": 0, "b/br0": 0} {
+		r := api.HandleAlarmsRequest{ID: api.AlarmBridgeSetup, Subject: subject}
+		if c, _ := selectAlarms(list, replicated.Acknowledge, r); len(c.Alarms) != want {
+			t.Errorf("the subject %q selects %d alarms; want %d", subject, len(c.Alarms), want)
+		}
+	}
+}

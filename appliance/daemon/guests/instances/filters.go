@@ -76,7 +76,7 @@ func (h *Host) filter(filters *bridge.Filters, c agent.Observed, interfaces []ne
 		spec.SourceMACs, spec.MaxFramesPerS = g.SourceMACs, g.FrameLimit()
 	}
 	raise := func(id api.AlarmKind, format string, args ...any) {
-		if !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.ID == id }) {
+		if !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.Is(id) }) {
 			alarms = append(alarms, api.NewAlarm(id, api.Subject{Guest: c.Guest}, fmt.Sprintf(format, args...)))
 		}
 	}

@@ -177,7 +177,7 @@ var secretForms = []*regexp.Regexp{
 	regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY-----(?s:.*?-----END [A-Z ]*PRIVATE KEY-----|[\w+/=\\\s]*)`),
 	regexp.MustCompile(`pbkdf2-sha256:[\w+/:]+`),
 	regexp.MustCompile(`AGE-SECRET-KEY-[\w-]+`),
-	regexp.MustCompile(`site join [\w-]{40,}`),
+	regexp.MustCompile(`join [\w-]{40,}`),
 	regexp.MustCompile(`Bearer [\w.~+/=-]+`),
 }
 

@@ -74,7 +74,7 @@ func TestConsoleCommandsAreAuthorisedAndRecorded(t *testing.T) {
 				name, ran := strings.Fields(c.Use)[0], false
 				read := slices.Contains(reads, name)
 				want := read || role == api.Engineer || role == api.Installer && slices.Contains(installs, name)
-				if want || name != "name" { // name without arguments is harmless, so it runs as the console offers it
+				if want || name != "bus" { // bus without arguments is harmless, so it runs as the console offers it
 					c.Converse, c.Run = nil, func(io.Writer, []string) error { ran = true; return nil }
 					c = gate.guard(api.Caller{Name: "u", Role: role}, []console.Command{c})[0]
 				}

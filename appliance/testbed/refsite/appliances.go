@@ -161,6 +161,7 @@ func (a *Appliances) PowerOn(host string) error {
 		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", slices.Index(Hosts, host)+1),
 		Clock:     a.site.Clock,
 		NVMe:      true,
+		TPM:       true, // an unencrypted data partition is a standing alarm
 		KVM:       host != Witness,
 		// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 		KernelOptions: "setcpuid=constant_tsc tsc=reliable no_timer_check mitigations=off",

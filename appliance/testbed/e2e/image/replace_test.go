@@ -103,7 +103,7 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 	awaitConsole(t, newcomer, Prompt)
 	passed("host-b, the witness and a new machine run")
 	eventuallyAt(t, partner, prompt, "site recover --absent host-a", "needs no recovery")
-	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
+	awaitLease(t, partner, prompt)
 	passed("the cluster is bootstrapped without host-a")
 
 	if output, err := partner.Command(prompt, "host token --replace witness", patience); !strings.Contains(output,
@@ -121,7 +121,7 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 		}
 	}
 	passed("the new machine has found its ports, and is host-a")
-	eventuallyAt(t, newcomer, "host-a> ", "status", "s left")
+	awaitLease(t, newcomer, "host-a> ")
 	eventuallyAt(t, partner, prompt, "status", "host-a   server   in-service  yes")
 	passed("it has a lease, and votes")
 	if output, err := partner.Command(prompt, "history", patience); !strings.Contains(output,

@@ -112,7 +112,7 @@ func TestE2ESiteIsFormedAtTheConsoles(t *testing.T) {
 	converse(t, b, "anna", "Password: ", password, "second> ")
 	next := version(t, "next/*.bundle")
 	eventuallyAt(t, b, "second> ", "versions", fmt.Sprintf("running %s, good %[1]s", next))
-	eventuallyAt(t, b, "second> ", "status", "s left")
+	awaitLease(t, b, "second> ")
 	eventuallyAt(t, a, "host-a> ", "config show", "lan_b: 10.77.2.9")
 	passed("it has rebooted, and has joined with the answers from before the reboot")
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -71,10 +72,21 @@ func eventually(t *testing.T, m *Machine, line, want string) {
 
 func eventuallyAt(t *testing.T, m *Machine, prompt, line, want string) {
 	t.Helper()
+	awaitMatch(t, m, prompt, line, regexp.MustCompile(regexp.QuoteMeta(want)))
+}
+
+// awaitLease waits until the server has a lease.
+func awaitLease(t *testing.T, m *Machine, prompt string) {
+	t.Helper()
+	awaitMatch(t, m, prompt, "status --json", regexp.MustCompile(`"lease_left_s":[1-9]`))
+}
+
+func awaitMatch(t *testing.T, m *Machine, prompt, line string, want *regexp.Regexp) {
+	t.Helper()
 	var got string
 	var err error
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Second) {
-		if got, err = m.Command(prompt, line, 2*time.Minute); strings.Contains(got, want) {
+		if got, err = m.Command(prompt, line, 2*time.Minute); want.MatchString(got) {
 			return
 		}
 		if !m.Runs() {

@@ -138,6 +138,8 @@ type Session struct {
 	mux    *Mux
 	caller Caller
 	origin string
+	// revoked is the argument of Revocable, or nil.
+	revoked func() bool
 }
 
 // As returns a connection whose requests are authorised and logged as requests of c. The code that calls As must have
@@ -151,6 +153,13 @@ func (s *Session) Role() string { return s.caller.Role }
 // constants.
 func (s Session) From(origin string) *Session {
 	s.origin = origin
+	return &s
+}
+
+// Revocable returns a copy of s whose operations are cancelled when revoked reports that the site no longer accepts the
+// caller's certificate.
+func (s Session) Revocable(revoked func() bool) *Session {
+	s.revoked = revoked
 	return &s
 }
 

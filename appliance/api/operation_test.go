@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"bumpless/appliance/config"
 )
 
 var anEngineer, anOperator = Caller{Name: "erin", Role: Engineer}, Caller{Name: "olga", Role: Operator}
@@ -225,4 +227,43 @@ func FuzzOperationsFile(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestOperationEndsWithItsUsersRights(t *testing.T) {
+	accounts := func(name, role string) config.Site {
+		return config.Site{Users: []config.User{{Name: name, Role: role}}}
+	}
+	for _, tt := range []struct {
+		name             string
+		site             config.Site
+		revoked, tooLate bool
+		want             OperationState
+	}{
+		{"unchanged", accounts("erin", Engineer), false, false, OperationSucceeded},
+		{"demoted", accounts("erin", Operator), false, false, OperationCancelled},
+		{"removed", accounts("eva", Engineer), false, false, OperationCancelled},
+		{"revoked", accounts("erin", Engineer), true, false, OperationCancelled},
+		{"revoked too late", accounts("erin", Engineer), true, true, OperationSucceeded},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mux := operationMux(t, "", func(ctx context.Context, send func(Progress)) error {
+				if tt.tooLate {
+					return errors.Join(ForbidCancel(ctx, "it must end"), threeSteps(ctx, send))
+				}
+				return threeSteps(ctx, send)
+			})
+			live := config.NewLive(accounts("erin", Engineer))
+			mux.SetConfig(live)
+			user := mux.As(anEngineer).Revocable(func() bool { return tt.revoked })
+			if _, err := RunDisruptiveDrill.Begin(t.Context(), user, DrillRequest{}); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			live.Set(config.NewLive(tt.site).Current())
+			time.Sleep(time.Hour)
+			if o := mux.Operations().List()[0]; o.State != tt.want {
+				t.Errorf("%s: the operation is %s (%s); want %s", tt.name, o.State, o.Result, tt.want)
+			}
+		})
+	}
 }

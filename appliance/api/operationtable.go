@@ -412,11 +412,33 @@ func (s *Session) beginsOperation(ctx context.Context, r *Route, request []byte)
 	return by, err == nil && by.IsUser() && valid != nil && valid(request)
 }
 
+// superviseOperation cancels the operation of ctx when its user loses the certificate, the account or the role for it,
+// unless that is too late.
+func (s *Session) superviseOperation(ctx context.Context, by Caller, r *Route, request []byte) {
+	_, hadAccount := s.mux.config.Current().User(by.Name)
+	for tick := time.Tick(sessionCheckInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		_, hasAccount := s.mux.config.Current().User(by.Name)
+		if _, err := s.authorise(r, request); err != nil || hadAccount && !hasAccount || s.revoked != nil && s.revoked() {
+			// The only possible refusal is that it is too late.
+			_, _ = s.mux.operations.cancel(Caller{Name: "host " + s.mux.operations.host, Role: by.Role}, CancelRequest{
+				ID: OperationID(ctx), Reason: by.Name + " no longer has the certificate, the account or the role for it",
+			})
+			return
+		}
+	}
+}
+
 // operate begins an operation and watches it. The audit trail gets the result of the operation, not that of the watch.
 func (s *Session) operate(ctx context.Context, by Caller, r *Route, request []byte, onLine func([]byte) error) error {
 	id, err := s.mux.operations.begin(r, by, request, func(ctx context.Context, onLine func([]byte) error) error {
 		return s.gate(ctx, r, KindWatch, request, func(h handler, by Caller) error {
 			s.record(ctx, r, request, trail.Started, nil)
+			go s.superviseOperation(ctx, by, r, request)
 			return h.watch(ctx, by, request, onLine)
 		})
 	})

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"io"
 	"path/filepath"
@@ -45,4 +46,25 @@ func TestARevocationEndsOnlyTheStreamsOfItsCertificate(t *testing.T) {
 		t.Error("after Disconnect, the client's stream is open")
 	}
 	open(client)
+}
+
+func TestARevocationCancelsTheOperationsOfItsCertificate(t *testing.T) {
+	s, cancelled := newSite(t), make(chan struct{})
+	api.Handle(s.server.mux, api.Restore,
+		func(ctx context.Context, _ api.Caller, _ api.BackupRequest, _ func(api.Progress)) error {
+			defer close(cancelled)
+			<-ctx.Done()
+			return ctx.Err()
+		})
+	_, refused := api.Restore.Begin(t.Context(), s.client("engineer"), api.BackupRequest{})
+	serial, err := pki.SerialOf(filepath.Join(s.pki, "engineer.crt"))
+	if err := errors.Join(refused, err); err != nil {
+		t.Fatal(err)
+	}
+	s.revoked.Store(&serial)
+	select {
+	case <-cancelled:
+	case <-time.After(time.Minute):
+		t.Error("the restore continues after the revocation")
+	}
 }

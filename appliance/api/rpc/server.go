@@ -255,6 +255,10 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(response) // fails only if the caller has disconnected
 	case api.KindWatch:
+		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 { // a certificate that only expires ends no operation
+			leaf := r.TLS.PeerCertificates[0]
+			session = session.Revocable(func() bool { _, err := s.callerFor(leaf); return err != nil })
+		}
 		serveWatch(w, r, session, route, request)
 	case api.KindStream:
 		serveStream(w, r, session, route, request)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -27,15 +28,47 @@ func (m Mirror) each(do func(Store) error) (all error) {
 	return all
 }
 
-// Read implements Store. It passes over a host whose blob is damaged.
+// Read implements Store. It passes over a host whose blob is damaged, or whose index is malformed.
 func (m Mirror) Read(name string, limit int64) (content []byte, err error) {
-	for _, host := range m.Hosts() {
-		content, err = m[host].Read(name, limit)
-		if err == nil && (!strings.HasPrefix(name, "data/") || hash(content) == path.Base(name)) {
+	for i, host := range m.Hosts() {
+		own, failed := m[host].Read(name, limit)
+		if i == 0 || !errors.Is(failed, fs.ErrNotExist) { // a host without the file must not hide another's damage
+			content, err = own, failed
+		}
+		if err == nil && sound(name, content) {
 			break
 		}
 	}
 	return content, err
+}
+
+// sound reports whether a file has no damage that shows without a CA's certificate.
+func sound(name string, content []byte) bool {
+	if id := strings.TrimSuffix(path.Base(name), ".json"); name == indexFile(id) {
+		_, err := parseIndex(id, content)
+		return err == nil
+	}
+	return !strings.HasPrefix(name, "data/") || hash(content) == path.Base(name)
+}
+
+// having returns the hosts that have backup b. The error names those whose index is unreadable or differs from b's.
+func (m Mirror) having(b *Backup) (having Mirror, all error) {
+	having = Mirror{}
+	for _, host := range m.Hosts() {
+		own, err := Open(m[host], b.ID)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err == nil && !reflect.DeepEqual(own.Envelope, b.Envelope) {
+			err = fmt.Errorf("%w: %s is changed", ErrDamaged, indexFile(b.ID))
+		}
+		if having[host] = m[host]; err != nil {
+			all = errors.Join(all, fmt.Errorf("host %s: %w", host, err))
+		}
+	}
+	if len(having) == 0 {
+		return m, fmt.Errorf("backup %s has been deleted", b.ID)
+	}
+	return having, all
 }
 
 // Write implements Store.

@@ -66,11 +66,25 @@ func (b *Backup) readBlob(name string, limit int64) ([]byte, error) {
 }
 
 // Verify reads every blob and checks its hash, which needs no key. It calls checked for each blob that it has read,
-// and continues after a damaged one. Later backups store the content of a damaged blob again.
+// and continues after a damaged one. Later backups store the content of a damaged blob again. In a Mirror, it reads
+// the files of every host that has the backup.
 func (b *Backup) Verify(ctx context.Context, checked func(blob Blob, damaged bool)) error {
 	var first error
+	mirror, mirrored := b.store.(Mirror)
+	if mirrored {
+		mirror, first = mirror.having(b)
+	}
 	for _, blob := range b.Blobs {
-		_, err := b.readBlob(blob.Name, blob.Bytes)
+		check := func(s Store) error {
+			_, err := (&Backup{store: s}).readBlob(blob.Name, blob.Bytes)
+			return err
+		}
+		var err error
+		if mirrored {
+			err = mirror.each(check)
+		} else {
+			err = check(b.store)
+		}
 		if err != nil && !errors.Is(err, ErrDamaged) || ctx.Err() != nil {
 			return errors.Join(first, err, ctx.Err())
 		}

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -127,6 +128,11 @@ func (r remote) Read(name string, limit int64) ([]byte, error) {
 func (r remote) Write(name string, content []byte) error {
 	defer r.watch()()
 	if err := r.write(path.Join(r.dir, name), content); err != nil {
+		var reason string // package sftp has the server's message only in the text of its error
+		if _, unparsed := fmt.Sscanf(err.Error(), "sftp: %q", &reason); unparsed == nil && reason != "" {
+			quoted := strconv.Quote(reason) // the server may send control characters
+			return fmt.Errorf("write the backup: %.500s", quoted[1:len(quoted)-1])
+		}
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil

@@ -37,7 +37,7 @@ var layers = map[string][]string{
 	"identity/enrolment": {"host", "config", "identity/pki", "api"},
 	"flows/setup":        {"host", "config", "identity/pki", "api", "identity/enrolment"},
 	"stationbus":         {"host", "config", "evidence", "api"},
-	"storage/diskimage":  {"host", "config", "vm", "api"},
+	"storage/diskimage":  {"host", "config", "vm", "api", "storage/diskmark"},
 	"flows/guestadd":     {"host", "config", "vm", "api", "stationbus", "storage/diskimage"},
 	"flows/update":       {"config", "api"},
 	"flows/commission":   {"evidence", "api"},

@@ -236,7 +236,9 @@ func (o *operation) addGuest(ctx context.Context, w *backup.Writer, name string)
 		return err
 	}
 	before := o.facts.ReadBytes
-	files, err := o.receiveGuest(ctx, w, info.Host, api.ReadGuestRequest{Guest: name, Definition: g.Runs()})
+	files, err := o.receiveGuest(ctx, w, info.Host, api.ReadGuestRequest{
+		Guest: name, Definition: g.Runs(), Freeze: o.Copy == api.FromLocal, Force: o.Force,
+	})
 	if errors.As(err, new(storeError)) {
 		return err
 	} else if err != nil {

@@ -40,6 +40,7 @@ type savedGuest struct {
 	info     guestInfo
 	firmware []byte
 	host     string // the server that gets its disks
+	diskHost string // the server that had its local disks when host was chosen, or ""
 }
 
 // plan reads and checks the small files of the requested backup.
@@ -79,8 +80,8 @@ func (o *operation) plan(ctx context.Context) (*plan, error) {
 		if err != nil {
 			return nil, fmt.Errorf("guest %s: %w", name, err)
 		}
-		g.host = o.Self
-		for _, host := range []string{state.Guests[name].DiskHost, g.PreferredHost, g.info.Host} {
+		g.host, g.diskHost = o.Self, state.Guests[name].DiskHost
+		for _, host := range []string{g.diskHost, g.PreferredHost, g.info.Host} {
 			if slices.Contains(p.site.Servers(), host) && o.Cluster.Reachable(ctx, host) {
 				g.host = host
 				break
@@ -297,6 +298,10 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 		now, exists := state.Guests[g.Name]
 		if !exists {
 			continue
+		}
+		if now.DiskHost != g.diskHost && now.DiskHost != g.host { // after a drain, the guest could not start on g.host
+			return api.Refusef(replicated.Stale, "guest %s has moved during the restore, so nothing was changed: "+
+				"repeat the command", g.Name)
 		}
 		if o.All && len(now.MayRun) > 0 && !o.Force {
 			return api.Refusef(replicated.MayStillRun, "guest %s is running, and a restore of the site would stop it: "+

@@ -288,3 +288,63 @@ func TestGuestThatARestoreLeftOffIsAnAlarm(t *testing.T) {
 		b.after(0, "", "")
 	})
 }
+
+func TestRestoreIsRefusedIfItsGuestsDisksHaveMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, "keep: 2")
+		user, ignore := b.mux.As(api.Caller{Name: "eva", Role: api.Engineer}), func(api.Progress) {}
+		must(t, api.CreateBackup.Call(t.Context(), user, api.BackupRequest{}, ignore))
+		must(t, os.WriteFile(b.kernel, []byte("new"), 0o600))
+		moveDisks := func(host string) {
+			g := b.state.Guests["vm"]
+			g.DiskHost = host
+			b.state.Guests["vm"] = g
+		}
+		moveDisks("host-b")
+		api.Handle(b.mux, api.GetConfig, api.IgnoreRequest(func(context.Context) (api.Config, error) {
+			moveDisks("host-a") // at the end of the first check
+			return api.Config{Revision: 1, Text: string(b.Config.Current().YAML())}, nil
+		}))
+		api.Handle(b.mux, api.StopGuest, api.IgnoreCaller(
+			func(context.Context, api.PowerRequest) (_ api.Accepted, _ error) { return }))
+		api.Handle(b.mux, api.ApplyConfig, api.IgnoreCaller(
+			func(context.Context, api.ApplyConfigRequest) (_ api.ConfigResult, _ error) { return }))
+		err := api.Restore.Call(t.Context(), user, api.BackupRequest{Guest: "vm", Key: b.key}, ignore)
+		kernel, _ := os.ReadFile(b.kernel) // a missing file has the wrong content
+		if !errors.As(err, new(*api.Refusal)) || string(kernel) != "new" {
+			t.Errorf("restore = %v, kernel %q; want a refusal and no change", err, kernel)
+		}
+	})
+}
+
+// agentHypervisor has guests with a guest agent, whose sockets do not exist.
+type agentHypervisor struct {
+	guestagent.Hypervisor
+	dialled bool
+}
+
+func (*agentHypervisor) Spec(string) (spec vm.Spec, _ bool)  { spec.Agent = true; return spec, true }
+func (*agentHypervisor) DaemonSocket(string, uint64) string  { return "/none" }
+func (h *agentHypervisor) AgentSocket(string, uint64) string { h.dialled = true; return "/none" }
+
+func TestOnlyALocalBackupOfAProtectedBayFreezes(t *testing.T) {
+	for _, tt := range []struct {
+		request     api.ReadGuestRequest
+		unprotected string
+		want        bool
+	}{
+		{api.ReadGuestRequest{}, "", false},
+		{api.ReadGuestRequest{Freeze: true}, "", true},
+		{api.ReadGuestRequest{Freeze: true}, "its partner is being moved", false},
+		{api.ReadGuestRequest{Freeze: true, Force: true}, "its partner is being moved", true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, h := newBench(t, "keep: 2"), new(agentHypervisor)
+			b.Hypervisor, b.Agents.Hypervisor, b.Unprotected = h, h, func(string) string { return tt.unprotected }
+			_, _, err := b.freezeAndOpen(t.Context(), b.state.Guests["vm"], tt.request)
+			if h.dialled != tt.want {
+				t.Errorf("%+v: the guest agent was called: %v (%v)", tt, h.dialled, err)
+			}
+		})
+	}
+}

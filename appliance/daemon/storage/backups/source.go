@@ -179,7 +179,7 @@ func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) (note st
 	running := len(before.MayRun) > 0
 	if running && slices.ContainsFunc(items, func(i item) bool { return i.disk >= 0 }) {
 		var done <-chan struct{}
-		if ctx, capture, note, done, err = s.openCapture(ctx, before); err != nil {
+		if ctx, capture, note, done, err = s.openCapture(ctx, before, r); err != nil {
 			return "", err
 		}
 		defer func() { cancel(nil); <-done }()
@@ -226,7 +226,7 @@ func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
 // openCapture creates a capture of a running guest's disks. The returned context ends with ctx, and when the capture
 // has to be given up. The capture is then removed, whatever its reader is doing, and done is closed.
 func (s *Service) openCapture(
-	ctx context.Context, g replicated.Guest,
+	ctx context.Context, g replicated.Guest, r api.ReadGuestRequest,
 ) (_ context.Context, _ *capture.Capture, note string, done <-chan struct{}, err error) {
 	if g.Hypervisor == config.XenHypervisor {
 		return ctx, nil, "", nil, errors.New("the disks of a guest that runs under Xen cannot be read: " +
@@ -241,7 +241,7 @@ func (s *Service) openCapture(
 	if release == nil {
 		return ctx, nil, "", nil, capture.ErrBusy
 	}
-	capture, note, err := s.freezeAndOpen(ctx, g)
+	capture, note, err := s.freezeAndOpen(ctx, g, r)
 	if err != nil {
 		release()
 		return ctx, nil, "", nil, err
@@ -262,10 +262,10 @@ func (s *Service) openCapture(
 	return ctx, capture, note, removed, nil
 }
 
-// freezeAndOpen captures a running guest's disks. If the guest has a guest agent, its file systems are frozen
+// freezeAndOpen captures a running guest's disks. With r.Freeze and a guest agent, its file systems are frozen
 // meanwhile, for at most its downtime budget. note states for the user whether they were.
 func (s *Service) freezeAndOpen(
-	ctx context.Context, g replicated.Guest,
+	ctx context.Context, g replicated.Guest, r api.ReadGuestRequest,
 ) (capture *capture.Capture, note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
@@ -274,9 +274,12 @@ func (s *Service) freezeAndOpen(
 		return err
 	}
 	const unfrozen = "its disks are saved as after a power cut"
-	if spec, _ := s.Hypervisor.Spec(g.Name); !spec.Agent {
+	if spec, _ := s.Hypervisor.Spec(g.Name); !spec.Agent || !r.Freeze {
 		err = open()
 		return capture, unfrozen, err
+	}
+	if reason := s.Unprotected(g.Name); reason != "" && !r.Force { // the caller's check may be seconds old
+		return nil, "", fmt.Errorf("its file systems cannot be frozen: %s; an ENGINEER may pass --force", reason)
 	}
 	took, freezeErr, err := s.Agents.WithFrozenFS(ctx, g.Name, g.Instance, config.Ms(g.BudgetMs), open)
 	if freezeErr != nil {

@@ -138,9 +138,8 @@ type ReadGuestRequest struct {
 	Guest string `json:"guest"`
 	// Definition is the definition in YAML that the caller expects the guest's instance to have.
 	Definition string `json:"definition"`
-	// Freeze asks the guest agent to freeze the file systems. Force is as in BackupRequest.
+	// Freeze asks the guest agent to freeze the file systems.
 	Freeze bool `json:"freeze,omitempty"`
-	Force  bool `json:"force,omitempty"`
 }
 
 // RestoreFileRequest describes a file that the caller is about to send.

@@ -237,7 +237,7 @@ func (o *operation) addGuest(ctx context.Context, w *backup.Writer, name string)
 	}
 	before := o.facts.ReadBytes
 	files, err := o.receiveGuest(ctx, w, info.Host, api.ReadGuestRequest{
-		Guest: name, Definition: g.Runs(), Freeze: o.Copy == api.FromLocal, Force: o.Force,
+		Guest: name, Definition: g.Runs(), Freeze: o.Copy == api.FromLocal,
 	})
 	if errors.As(err, new(storeError)) {
 		return err

@@ -327,21 +327,22 @@ func (*agentHypervisor) Spec(string) (spec vm.Spec, _ bool)  { spec.Agent = true
 func (*agentHypervisor) DaemonSocket(string, uint64) string  { return "/none" }
 func (h *agentHypervisor) AgentSocket(string, uint64) string { h.dialled = true; return "/none" }
 
-func TestOnlyALocalBackupOfAProtectedBayFreezes(t *testing.T) {
+func TestOnlyALocalBackupOfAGuestWithoutAPartnerFreezes(t *testing.T) {
 	for _, tt := range []struct {
-		request     api.ReadGuestRequest
-		unprotected string
-		want        bool
+		request api.ReadGuestRequest
+		group   string
+		want    bool
 	}{
 		{api.ReadGuestRequest{}, "", false},
 		{api.ReadGuestRequest{Freeze: true}, "", true},
-		{api.ReadGuestRequest{Freeze: true}, "its partner is being moved", false},
-		{api.ReadGuestRequest{Freeze: true, Force: true}, "its partner is being moved", true},
+		{api.ReadGuestRequest{Freeze: true}, "bay-1", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, h := newBench(t, "keep: 2"), new(agentHypervisor)
-			b.Hypervisor, b.Agents.Hypervisor, b.Unprotected = h, h, func(string) string { return tt.unprotected }
-			_, _, err := b.freezeAndOpen(t.Context(), b.state.Guests["vm"], tt.request)
+			b.Hypervisor, b.Agents.Hypervisor = h, h
+			g := b.state.Guests["vm"]
+			g.Group = tt.group
+			_, _, err := b.freezeAndOpen(t.Context(), g, tt.request)
 			if h.dialled != tt.want {
 				t.Errorf("%+v: the guest agent was called: %v (%v)", tt, h.dialled, err)
 			}

@@ -278,8 +278,10 @@ func (s *Service) freezeAndOpen(
 		err = open()
 		return capture, unfrozen, err
 	}
-	if reason := s.Unprotected(g.Name); reason != "" && !r.Force { // the caller's check may be seconds old
-		return nil, "", fmt.Errorf("its file systems cannot be frozen: %s; an ENGINEER may pass --force", reason)
+	// The gate does not know of a freeze, and would let the partner be interrupted at the same time.
+	if g.Group != "" {
+		err = open()
+		return capture, unfrozen + ", because a guest of a redundancy group is never frozen", err
 	}
 	took, freezeErr, err := s.Agents.WithFrozenFS(ctx, g.Name, g.Instance, config.Ms(g.BudgetMs), open)
 	if freezeErr != nil {

@@ -1,14 +1,12 @@
-# A substation with two servers and a witness. Pass it to `bumpless setup`, later to `bumpless config apply`.
+# A substation with two servers and a witness. Pass it to `bumpless config apply`.
 version: 1
 site: north-substation
 
 timing:
   lease_ms: 3000              # how long a host may run guests per lease; at least 4 x election_ms
   leader_lease_ms: 1000
-  clock_drift_ppm: 500
   watchdog_timeout_ms: 4000
   reset_time_ms: 2000         # from the watchdog's expiry until the CPUs stop; measure it
-  pet_interval_ms: 500
   election_ms: 500            # a new leader is elected after this long without a heartbeat
 
 qemu:
@@ -70,7 +68,7 @@ guests:
     redundancy_group: bay-1
     preferred_host: host-b
 
-automation:                   # off, advise (`bumpless advise` shows it) or act
+automation:                   # off, advise (`bumpless balance --dry-run` shows it) or act
   evacuate: act               # move guests off a host whose hardware is failing
   restore: act                # move them back when the host has been healthy for restore_after_s
   restore_after_s: 600

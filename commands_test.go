@@ -64,8 +64,9 @@ func TestCommandLinesUseExistingCommandsAndFlags(t *testing.T) {
 			count++
 			line := m[1] + m[2]
 			words := commandWords.FindStringSubmatch(line)[1]
-			if text, known := helps[words]; !known {
-				if text, known = help(strings.Fields(words)...); !known {
+			if helps[words] == "" {
+				text, known := help(strings.Fields(words)...)
+				if !known {
 					t.Errorf("%s: `bumpless %s`: no such command", path, line)
 					continue
 				}

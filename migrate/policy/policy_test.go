@@ -264,8 +264,7 @@ func Example() {
 		d = p.Decide(s)
 	}
 	fmt.Println(d.Reason)
-	// Output: estimate 921 ms, budget 300 ms less 50 ms margin: needs 4.0x the link, or a budget of 971 ms; hot set
-	// 11.2 MB in 3 regions
+	// Output: estimate 921 ms, budget 300 ms less 50 ms margin: needs 4.0x the link, or a budget of 971 ms; hot set 11.2 MB in 3 regions
 }
 
 // FinalScan predicts how many pages the guest modifies between the start of the last pass over memory and its stop. It

@@ -153,12 +153,22 @@ func (t *Trail) Run(ctx context.Context) {
 			t.expire()
 		case <-ctx.Done():
 		}
-		if t.store(); t.ring {
-			t.expire()
-		}
+		t.store()
+		t.trimRing()
 	}
 	t.endCounts(true)
 	t.store()
+	t.trimRing()
+}
+
+// trimRing deletes the files that a ring has no room for. One batch of entries can fill several files.
+func (t *Trail) trimRing() {
+	for t.ring {
+		size := t.Status().Bytes
+		if t.expire(); t.Status().Bytes >= size {
+			return
+		}
+	}
 }
 
 func (t *Trail) endCounts(all bool) {

@@ -49,6 +49,9 @@ func TestCephDiskUsesRBDDriver(t *testing.T) {
 
 func TestMissingListsUnusableCephDisk(t *testing.T) {
 	r := &Runner{Binary: filepath.Join(t.TempDir(), "qemu-system-x86_64")} // this directory has no qemu-img
+	if err := os.WriteFile(r.Binary, nil, 0o755); err != nil {
+		t.Fatal(err)
+	}
 	list, hasDisks := r.Missing(vm.Spec{Disks: []vm.Disk{{
 		Path:   "rbd:vms/scada",
 		Format: "raw",

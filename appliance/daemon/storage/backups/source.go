@@ -274,14 +274,15 @@ func (s *Service) freezeAndOpen(
 		return err
 	}
 	const unfrozen = "its disks are saved as after a power cut"
-	if spec, _ := s.Hypervisor.Spec(g.Name); !spec.Agent || !r.Freeze {
+	spec, _ := s.Hypervisor.Spec(g.Name) // an unknown guest has no agent
+	if !spec.Agent || !r.Freeze {
 		err = open()
 		return capture, unfrozen, err
 	}
 	// The gate does not know of a freeze, and would let the partner be interrupted at the same time.
-	if g.Group != "" {
+	if g.Group != "" || slices.ContainsFunc(spec.Streams, func(s config.Stream) bool { return s.OfPartner }) {
 		err = open()
-		return capture, unfrozen + ", because a guest of a redundancy group is never frozen", err
+		return capture, unfrozen + ", because a guest with a partner is never frozen", err
 	}
 	took, freezeErr, err := s.Agents.WithFrozenFS(ctx, g.Name, g.Instance, config.Ms(g.BudgetMs), open)
 	if freezeErr != nil {

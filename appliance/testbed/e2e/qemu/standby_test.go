@@ -144,7 +144,7 @@ func TestE2EAStandbyIsRebuiltAfterTheLossOfADaemonOrALAN(t *testing.T) {
 func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	c := newStandbyCluster(t)
 	c.awaitFrame(hostA, time.Now())
-	standby := c.warm(hostA, "")
+	c.warm(hostA, "")
 	s, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
 	must(t, err)
 	if g := s.Guests[0]; g.LocalState != "" || fmt.Sprint(g.MayRun) != "["+hostA+"]" {
@@ -157,7 +157,7 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	}
 
 	c.mustRun(hostB, "backup", "create", guest1)
-	standby = c.warm(hostA, "")
+	standby := c.warm(hostA, "")
 
 	before := c.verified(hostA)
 	c.mustRun(hostA, "guest", "restart", guest1, "--now")

@@ -233,7 +233,7 @@ func (c *Cluster) SetUp(host string) error {
 func (c *Cluster) StartDaemon(host string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
 	defer cancel()
-	_, err := c.Bed.Host(host).StartDaemon(ctx, "env", "BUMPLESS_BEFORE_STOP="+c.HookPath(),
+	_, err := c.Bed.Host(host).StartDaemon(ctx, "/usr/bin/env", "BUMPLESS_BEFORE_STOP="+c.HookPath(),
 		c.options.Binary, "run", "--host-file", HostFile, "--host", host)
 	return err
 }

@@ -49,10 +49,11 @@ func TestCephDiskUsesRBDDriver(t *testing.T) {
 
 func TestMissingListsUnusableCephDisk(t *testing.T) {
 	r := &Runner{Binary: filepath.Join(t.TempDir(), "qemu-system-x86_64")} // this directory has no qemu-img
-	if err := os.WriteFile(r.Binary, nil, 0o755); err != nil {
+	const script = "#!/bin/sh\necho QEMU emulator version 10.0.0\necho q35 Standard PC\n"
+	if err := os.WriteFile(r.Binary, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	list, hasDisks := r.Missing(vm.Spec{Disks: []vm.Disk{{
+	list, hasDisks := r.Missing(vm.Spec{Guest: config.Guest{Machine: "q35"}, Disks: []vm.Disk{{
 		Path:   "rbd:vms/scada",
 		Format: "raw",
 		Ceph:   &rbd.Image{Pool: "vms", Name: "scada"},

@@ -62,10 +62,13 @@ func (l *backupLab) fails(host, want string, words ...string) {
 	}
 }
 
+// awaitAlarm waits for exactly one condition. Alarm.Is would also match the other causes of the same ID.
 func (l *backupLab) awaitAlarm(id api.AlarmKind, raised bool) {
 	l.t.Helper()
+	cause := api.NewAlarm(id, api.Subject{}, "").Subject.Component
+	matches := func(a api.Alarm) bool { return a.Is(id) && a.Subject.Component == cause }
 	_, err := l.Wait(time.Minute, "a change of the alarm "+fmt.Sprint(id), func(s api.Status) bool {
-		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Is(id) }) == raised
+		return slices.ContainsFunc(s.Alarms, matches) == raised
 	})
 	must(l.t, err)
 }

@@ -39,7 +39,15 @@ func (b *BMC) PowerRequests() int {
 func (b *BMC) PowerOn() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.stuck || b.cluster.Bed.Host(b.host).On()
+	h := b.cluster.Bed.Host(b.host)
+	if b.stuck || h.On() {
+		return true
+	}
+	// The host's addresses answer until Bed.PowerCut has deleted its links. An earlier "off" would look like a fault
+	// of the BMC.
+	h.switching.Lock()
+	defer h.switching.Unlock()
+	return h.On()
 }
 
 // Identity returns the UUID of the BMC's host, and no serial number.

@@ -8,7 +8,7 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Suite{
-		PerCPU:   4,
+		PerCPU:   2,
 		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
 		Longest:  "TestE2EWithAFenceFailoverBeginsWithinTwoSeconds",
 	}.Main(m)

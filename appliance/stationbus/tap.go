@@ -31,7 +31,7 @@ func WatchTap(ctx context.Context, tap string, sent func(), idle func(time.Durat
 	}
 	defer conn.Close()
 	// The socket sees frames before the port's filter does. It keeps few frames, so that old frames hide no silence.
-	if err := conn.KeepFewFrames(); err != nil {
+	if err := conn.SetBuffer(0); err != nil {
 		return err
 	}
 	for ctx.Err() == nil {

@@ -87,15 +87,23 @@ func (c *Conn) SetStations(src []Addr) error {
 	return c.setFilter(stationsProgram(src))
 }
 
-// KeepFewFrames shrinks the socket's buffer to the kernel's minimum, which holds about three small frames. The kernel
-// drops the frames that arrive while the buffer is full.
-func (c *Conn) KeepFewFrames() error {
+// SetBuffer sets the size of the socket's receive buffer in bytes. The kernel doubles it, and drops the frames that
+// arrive while the buffer is full. Size 0 is the kernel's minimum, which holds about three small frames.
+func (c *Conn) SetBuffer(size int) error {
 	var set error
-	control := c.raw.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 0) })
+	control := c.raw.Control(func(fd uintptr) { set = setBuffer(int(fd), size) })
 	if err := errors.Join(control, set); err != nil {
-		return fmt.Errorf("shrink the buffer of interface %s: %w", c.name, err)
+		return fmt.Errorf("set the buffer of interface %s: %w", c.name, err)
 	}
 	return nil
+}
+
+func setBuffer(fd, size int) error {
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) == nil {
+		return nil
+	}
+	// SO_RCVBUFFORCE needs root in the initial user namespace. Fall back to the largest allowed size.
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, size)
 }
 
 func streamsProgram(to []Addr, etherTypes []uint16) []unix.SockFilter {
@@ -166,11 +174,8 @@ func configure(fd, index int, filter []unix.SockFilter, multicast bool) error {
 	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1); err != nil {
 		return fmt.Errorf("SO_TIMESTAMPNS: %w", err)
 	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer); err != nil {
-		// SO_RCVBUFFORCE needs root in the initial user namespace. Fall back to the largest allowed size.
-		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer); err != nil {
-			return fmt.Errorf("SO_RCVBUF: %w", err)
-		}
+	if err := setBuffer(fd, receiveBuffer); err != nil {
+		return fmt.Errorf("SO_RCVBUF: %w", err)
 	}
 	if multicast {
 		all := unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_ALLMULTI}

@@ -12,6 +12,11 @@ import (
 	"bumpless/iec61850/sv"
 )
 
+// sampleBuffer is the size of the samples' socket buffer in bytes. It holds more than a second of samples, so it hides
+// no backlog of a move. A guest that gets too little CPU time fills its buffer; with the default of package ether, a
+// guest of 160 MiB then runs out of memory and panics.
+const sampleBuffer = 8 << 20
+
 // startProtection starts the overcurrent protection, unless the guest subscribes to no Sampled Values.
 func startProtection(s protection.Settings, c *counters) error {
 	if s.SvID == "" {
@@ -19,6 +24,9 @@ func startProtection(s protection.Settings, c *counters) error {
 	}
 	conn, err := ether.Open("eth0", sv.EtherType)
 	if err != nil {
+		return err
+	}
+	if err := conn.SetBuffer(sampleBuffer); err != nil {
 		return err
 	}
 	if s.TripRef != "" {

@@ -179,12 +179,13 @@ const maxQuiet = 8 * time.Second
 
 // reminder returns a function that explains the current wait if nothing has been printed for a while.
 func (s *story) reminder(what string) func() {
+	began := s.now()
 	return func() {
 		s.mu.Lock()
 		quiet := s.now().Sub(s.printed)
 		s.mu.Unlock()
 		if quiet > maxQuiet {
-			s.logf("waiting for %s", what)
+			s.logf("waiting for %s (%.0f s so far)", what, s.now().Sub(began).Seconds())
 		}
 	}
 }

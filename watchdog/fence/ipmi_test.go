@@ -115,13 +115,18 @@ func TestIPMIHonorsContext(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	began := time.Now()
 	if p, err := d.Power(ctx); p != Unknown || err == nil {
 		t.Errorf("Power() = %s, %v; want an error", p, err)
 	}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("Power() took %v; its context had 200 ms", took)
+	if err := c.SetReadDeadline(time.Now().Add(200 * time.Millisecond)); err != nil {
+		t.Fatal(err)
 	}
+	for range 2 {
+		if _, _, err := c.ReadFrom(make([]byte, 1024)); err != nil {
+			return
+		}
+	}
+	t.Error("Power() repeated its request after its context had ended")
 }
 
 // OpenIPMI's simulator implements the standard independently of the client library. It does not answer the query for

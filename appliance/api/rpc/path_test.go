@@ -110,27 +110,25 @@ func TestErrorNamesEveryPath(t *testing.T) {
 
 func TestSlowLANIsNotPreferred(t *testing.T) {
 	t.Parallel()
-	answers := func(after time.Duration) *path {
+	answers := func(wait func()) *path {
 		host := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			time.Sleep(after)
+			wait()
 			_, _ = w.Write([]byte(`{"granted":true}`)) // the client checks the response
 		}))
 		t.Cleanup(host.Close)
 		return newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})
 	}
-	client := &Client{name: "host-b", paths: []*path{answers(4 * hedgeAfter), answers(0)}}
-	late := 0
-	for range 5 {
-		began := time.Now()
-		if a, err := api.PeerLease.Call(t.Context(), client, api.LeaseRequest{}); err != nil || !a.Granted {
-			t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
-		}
-		if time.Since(began) >= hedgeAfter {
-			late++
-		}
-		time.Sleep(5 * hedgeAfter) // wait for the late response
+	overtaken := make(chan struct{})
+	slow, fast := answers(func() { <-overtaken }), answers(func() {})
+	fast.hedge = time.Minute // a busy machine must not make this LAN slow too
+	client := &Client{name: "host-b", paths: []*path{slow, fast}}
+	a, err := api.PeerLease.Call(t.Context(), client, api.LeaseRequest{})
+	close(overtaken)
+	if err != nil || !a.Granted {
+		t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
 	}
-	if late > 1 {
-		t.Errorf("%d of 5 requests waited for the slow LAN; want the first one only", late)
+	time.Sleep(5 * hedgeAfter) // wait for the late response
+	if client.preferredPaths()[0] != fast {
+		t.Error("the next request would wait for the slow LAN")
 	}
 }

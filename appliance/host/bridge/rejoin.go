@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -31,6 +32,7 @@ type Keeper struct {
 	Report func([]Problem)
 	Log    *slog.Logger
 
+	interval  time.Duration // replaces pollInterval in tests
 	firewall  Firewall
 	firewalls time.Time // when the firewall was last inspected
 }
@@ -58,7 +60,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(time.Until(clock.NextTick(pollInterval))):
+		case <-time.After(time.Until(clock.NextTick(cmp.Or(k.interval, pollInterval)))):
 		case <-changed:
 			time.Sleep(settle)
 		}

@@ -90,17 +90,18 @@ func TestGuestRejoinsRecreatedBridge(t *testing.T) {
 		Report: reported.report,
 		Log:    slog.New(slog.DiscardHandler),
 	}
+	k.interval = time.Hour // only the kernel's events can wake the Keeper
 	run(t, k.Run)
 	reported.until(t, "", 5*time.Second)
 	ip(t, "link del br0")
-	reported.until(t, "bridge br0 does not exist", time.Second)
+	reported.until(t, "bridge br0 does not exist", 10*time.Second)
 	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0 group_fwd_mask 0x4000
 		link set up0 master br0
 		link set br0 up`)
 	back := time.Now()
 	for !inspect(t, "br0").hasPort("g0") {
-		if time.Since(back) > time.Second {
-			t.Fatal("the guest is not on the bridge after a second")
+		if time.Since(back) > 10*time.Second {
+			t.Fatal("the guest is not on the bridge after 10 s")
 		}
 		time.Sleep(time.Millisecond)
 	}

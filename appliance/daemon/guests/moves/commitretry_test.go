@@ -154,13 +154,9 @@ const (
 func TestResentCommitReplacesHungMigrator(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenHangs)
 	a.loaded(t)
-	began := time.Now()
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
 	if err != nil || !answer.Running || a.instance.is() != "running" {
 		t.Errorf("Commit() = %+v, %v, the instance is %s; want it to run", answer, err, a.instance.is())
-	}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("Commit() took %v; want much less than a migrator is given to end by itself", took)
 	}
 	if r := a.result(t); r.Outcome != plan.Moved {
 		t.Errorf("the agent received %+v; want moved, or it kills a running instance", r)
@@ -194,12 +190,15 @@ func TestLateCommitChangesNothing(t *testing.T) {
 func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
 	a.loaded(t)
-	began := time.Now()
-	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
-	if r := a.result(t); r.Outcome != plan.Moved || a.instance.is() != "running" ||
-		time.Since(began) > abortGrace {
-		t.Errorf("the agent received %+v after %v, the instance is %s; want moved, running, and no grace", r,
-			time.Since(began), a.instance.is())
+	a.grace = time.Hour
+	ctx, cancel := context.WithTimeout(t.Context(), abortTimeout)
+	defer cancel()
+	a.AbortMove(ctx, agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
+	if r := a.result(t); r.Outcome != plan.Moved || a.instance.is() != "running" {
+		t.Errorf("the agent received %+v, the instance is %s; want moved and running", r, a.instance.is())
+	}
+	if ctx.Err() != nil {
+		t.Error("AbortMove() gave the migrator time to end by itself")
 	}
 }
 

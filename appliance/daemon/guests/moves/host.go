@@ -57,6 +57,7 @@ type Host struct {
 	copying   sync.Map // the IDs of the moves for which awaitDisks is in progress
 	expected  expected
 	Progress  ProgressHub
+	grace     time.Duration // replaces abortGrace in tests
 }
 
 // New returns a Host. It panics if a dependency is missing.

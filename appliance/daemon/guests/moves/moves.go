@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"time"
@@ -270,7 +271,7 @@ func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 			g.arrival.Commit()
 			g.Kill()
 		}
-		grace := abortGrace
+		grace := cmp.Or(h.grace, abortGrace)
 		if m, known := h.Loop.State().FindMove(a.Move); known && h.underXen(m) {
 			grace = abortTimeout / 2 // gives Xen's xl time to resume the guest
 		}

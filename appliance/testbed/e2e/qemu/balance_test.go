@@ -12,11 +12,15 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// busyGuests returns n protection guests that each use 40 % of a CPU.
+// busyGuests returns n protection guests. Up to three use about half a CPU each. More get less work, because guests
+// that together need more than the machine's two CPUs cannot be moved within a budget.
 func busyGuests(n int) (list []GuestOptions) {
 	for i := range n {
 		s := protection.Defaults()
 		s.GocbRef, s.GooseAPPID, s.VerifyPassMs = FakeRef(i+1), uint16(0x1001+i), 200
+		if n > 3 {
+			s.VerifyPassMs, s.SvRatePerS = 1000, 1000
+		}
 		list = append(list, GuestOptions{
 			Name:      fmt.Sprintf("prot%d", i+1),
 			MemoryMiB: 160,

@@ -2,8 +2,10 @@ package bumpless
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 // vocabulary lists terms that the project does not use, each with its replacement.
@@ -42,14 +44,24 @@ func TestVocabulary(t *testing.T) {
 		patterns, all = append(patterns, regexp.MustCompile(`^(`+v.avoid+`)$`)), append(all, v.avoid)
 	}
 	avoided := regexp.MustCompile(`\b(` + strings.Join(all, "|") + `)\b`)
-	camel := regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	// The expression is slow, so it reads only the lines that have one of its words.
+	notLetter := func(r rune) bool { return r < 'a' || r > 'z' }
+	listed := map[string]bool{}
+	for word := range strings.FieldsFuncSeq(strings.Join(all, "|"), notLetter) {
+		if len(word) > 1 && word != "the" { // no term consists of these alone
+			listed[word], listed[strings.TrimSuffix(word, "s")] = true, true
+		}
+	}
 	for _, path := range sources(t, ".go", ".md", ".sh", ".tmpl", ".yaml", ".service", ".slice", "Makefile") {
 		if path == "vocabulary_test.go" {
 			continue
 		}
 		// Line 0 is the file's name.
 		for n, line := range strings.Split(path+"\n"+read(t, path), "\n") {
-			words := strings.ToLower(strings.ReplaceAll(camel.ReplaceAllString(line, "$1 $2"), "_", " "))
+			words := splitIdentifiers(line)
+			if !slices.ContainsFunc(strings.FieldsFunc(words, notLetter), func(w string) bool { return listed[w] }) {
+				continue
+			}
 			for _, found := range avoided.FindAllString(words, -1) {
 				for i, p := range patterns {
 					if p.MatchString(found) {
@@ -59,4 +71,18 @@ func TestVocabulary(t *testing.T) {
 			}
 		}
 	}
+}
+
+// splitIdentifiers returns the line in lower case, with spaces between the words of its identifiers.
+func splitIdentifiers(line string) string {
+	var b strings.Builder
+	var last rune
+	for _, r := range strings.ReplaceAll(line, "_", " ") {
+		if unicode.IsUpper(r) && (unicode.IsLower(last) || unicode.IsDigit(last)) {
+			b.WriteByte(' ')
+		}
+		b.WriteRune(unicode.ToLower(r))
+		last = r
+	}
+	return b.String()
 }

@@ -53,7 +53,9 @@ func build(name string) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return err
 	}
-	if out, err := exec.Command("go", "build", "-tags", "faults", "-o", path, name).CombinedOutput(); err != nil {
+	// Linking takes half the time without debug information.
+	cmd := exec.Command("go", "build", "-tags", "faults", "-ldflags=-w", "-o", path, name)
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", name, err, out)
 	}
 	return nil

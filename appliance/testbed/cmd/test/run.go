@@ -77,7 +77,7 @@ func (p part) prepare(ctx context.Context, tests []test) error {
 		}
 	}
 	for dir := range byPackage(tests) {
-		if err := p.command(ctx, "go", "test", "-c", "-vet=off", "-tags="+p.tags, "-o",
+		if err := p.command(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-tags="+p.tags, "-o",
 			p.binary(dir), "./"+dir).Run(); err != nil {
 			return fmt.Errorf("compile %s: %w", dir, err)
 		}

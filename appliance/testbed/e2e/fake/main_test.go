@@ -8,9 +8,13 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Suite{
-		PerCPU:   2,
+		PerCPU:   4,
 		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
-		Longest:  "TestE2EWithAFenceFailoverBeginsWithinTwoSeconds",
+		Longest: []string{
+			"TestE2EProtectionSurvivesRestartOfBothSwitches",
+			"TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart",
+			"TestE2EBugAServerThatCannotRunAGuestIsNotItsReserve",
+		},
 	}.Main(m)
 }
 

@@ -9,7 +9,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	e2e.Suite{PerCPU: 2, Programs: []string{e2e.Bumpless}}.Main(m)
+	e2e.Suite{
+		PerCPU:   2,
+		Programs: []string{e2e.Bumpless},
+		Longest:  []string{"TestE2EStaleReplicaIsNotStartedAndStaysConsistent", "TestE2ELocalBackupsSurviveAFailover"},
+	}.Main(m)
 }
 
 // Short names for the shared helpers.

@@ -29,6 +29,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 
 // A release contains the program for these systems. The type checker takes seconds; a cross-compilation takes minutes.
 func TestProgramBuildsForOtherSystems(t *testing.T) {
+	t.Parallel()
 	fset, parsed := token.NewFileSet(), map[string]*ast.File{}
 	for _, system := range []string{"windows/amd64", "darwin/arm64", "linux/arm64"} {
 		goos, goarch, _ := strings.Cut(system, "/")

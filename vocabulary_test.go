@@ -38,6 +38,7 @@ var vocabulary = []struct{ avoid, use string }{
 
 // TestVocabulary checks file names, identifiers, comments, strings and pages. Only this file is exempt.
 func TestVocabulary(t *testing.T) {
+	t.Parallel()
 	var patterns []*regexp.Regexp
 	var all []string
 	for _, v := range vocabulary {

@@ -6,8 +6,8 @@ import (
 )
 
 // SpeedChecks reports whether limits on elapsed time are exact. `make test-long` sets BUMPLESS_SPEED_CHECKS=1; the
-// tests then run one at a time, on the real disk, and need an otherwise idle machine. Without it a test asserts
-// outcomes and order, and passes on a busy machine.
+// tests then run on the real disk, and need an otherwise idle machine. Without it a test asserts outcomes and order,
+// and passes on a busy machine.
 var SpeedChecks = os.Getenv("BUMPLESS_SPEED_CHECKS") == "1"
 
 // slack is the time that tests add to their time limits on a busy machine. It is longer than such a machine delays a

@@ -163,7 +163,7 @@ var parts = []part{
 	{
 		name:   speedPart,
 		tier:   long,
-		shards: 4,
+		shards: 3,
 		about:  "the tests of `make test` with exact time limits, and TestSpeed*; needs an idle machine",
 		needs:  "guest",
 		match:  func(t test) bool { return strings.HasPrefix(t.name, "TestSpeed") },
@@ -209,7 +209,7 @@ var parts = []part{
 	{
 		name:   restPart,
 		tier:   long,
-		shards: 3,
+		shards: 2,
 		about:  "all tests of no other part: systemd, the fault harness, killed Xen migrators",
 		needs:  "guest",
 		env:    []string{speedChecks},

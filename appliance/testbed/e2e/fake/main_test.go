@@ -8,12 +8,13 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Suite{
-		PerCPU:   4,
-		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
+		PerCPU:      4,
+		ExactPerCPU: 2, // these sites mostly wait
+		Programs:    []string{e2e.Bumpless, e2e.FakeQEMU},
 		Longest: []string{
+			"TestE2EWithAFenceFailoverBeginsWithinTwoSeconds",
 			"TestE2EProtectionSurvivesRestartOfBothSwitches",
 			"TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart",
-			"TestE2EBugAServerThatCannotRunAGuestIsNotItsReserve",
 		},
 	}.Main(m)
 }

@@ -5,12 +5,18 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/host/atomicfile"
 )
+
+// qemuLoad is the share of one CPU that ShowOwnLoads reports for a real QEMU. The true share depends on the machine.
+const qemuLoad = 0.5
 
 // ShowOwnLoads fakes each server's /proc/stat until end is called. The file shows the given number of CPUs and
 // only the load of that server's processes. Otherwise all hosts on this machine would report the same load.
@@ -47,10 +53,17 @@ func (c *Cluster) copyLoad(host string, pid, cpus int) {
 		if err != nil {
 			continue // the process has just exited
 		}
-		var user, system int
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		if _, err := fmt.Sscan(strings.Join(fields[11:13], " "), &user, &system); err != nil {
+		var user, system, started int // in ticks of 10 ms, see proc_pid_stat(5)
+		name := stat[:bytes.LastIndexByte(stat, ')')+1]
+		fields := strings.Fields(string(stat[len(name):]))
+		if _, err := fmt.Sscan(fields[11]+" "+fields[12]+" "+fields[19], &user, &system, &started); err != nil {
 			continue
+		}
+		var now unix.Timespec
+		if bytes.Contains(name, []byte("(qemu-system")) && unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) == nil {
+			user, system = int(qemuLoad*float64(now.Nano()/1e7-int64(started))), 0
+			fields[11], fields[12] = strconv.Itoa(user), "0"
+			stat = fmt.Appendf(nil, "%s %s\n", name, strings.Join(fields, " "))
 		}
 		total += user + system
 		own := filepath.Join(proc, filepath.Base(filepath.Dir(path)), "stat")

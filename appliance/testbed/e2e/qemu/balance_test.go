@@ -12,15 +12,13 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// busyGuests returns n protection guests. Up to three use about half a CPU each. More get less work, because guests
-// that together need more than the machine's two CPUs cannot be moved within a budget.
+// busyGuests returns n protection guests that ShowOwnLoads reports as busy. Their real work is small: guests that
+// together need more CPU time than the machine has fall behind their samples, and cannot be moved within a budget.
 func busyGuests(n int) (list []GuestOptions) {
 	for i := range n {
 		s := protection.Defaults()
-		s.GocbRef, s.GooseAPPID, s.VerifyPassMs = FakeRef(i+1), uint16(0x1001+i), 200
-		if n > 3 {
-			s.VerifyPassMs, s.SvRatePerS = 1000, 1000
-		}
+		s.GocbRef, s.GooseAPPID, s.SvRatePerS = FakeRef(i+1), uint16(0x1001+i), 1000
+		s.GoosePeriod = 50 * time.Millisecond
 		list = append(list, GuestOptions{
 			Name:      fmt.Sprintf("prot%d", i+1),
 			MemoryMiB: 160,

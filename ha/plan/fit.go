@@ -179,6 +179,9 @@ func (p pair) exclusions() []Reason {
 	}
 	const first = ByDesign | OutOfService
 	f := p.fit()
+	if !f.Server { // the planner does not know whether a witness is reachable or healthy
+		return f.Reasons(NoServer)
+	}
 	return slices.Concat(f.Reasons(first), p.reasons(hostRules), f.Reasons(p.excluding()&^first))
 }
 

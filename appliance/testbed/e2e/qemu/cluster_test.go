@@ -384,19 +384,22 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	refused("a move to where it is", "already on", err)
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: WitnessHost})
 	refused("a move to the witness", "witness", err)
+	if strings.Contains(fmt.Sprint(err), "unreachable") {
+		t.Errorf("a move to the witness: error = %v; the witness is reachable", err)
+	}
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: "unknown", To: hostB})
 	refused("a move of a guest that is not there", "no guest", err)
 	_, err = api.Drain.Call(ctx, k, api.HostRequest{Host: hostB})
 	must(t, err)
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
-	refused("a move to a host in maintenance", "maintenance", err)
+	refused("a move to a host in maintenance", "bumpless host resume host-b", err)
 	_, err = api.Drain.Call(ctx, c.Client(WitnessHost), api.HostRequest{Host: WitnessHost})
 	refused("a drain that leaves one host of three",
 		"with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
 	left := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Force: true})
 	})
-	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (cannot move prot1") {
+	if left.Outcome != "refused" || !strings.Contains(left.Text, "guest prot1 stays (cannot move prot1") {
 		t.Errorf("a drain without a destination ended with %+v; want the reason why the guest stays", left)
 	}
 	for _, host := range []string{hostA, hostB} {

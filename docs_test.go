@@ -85,6 +85,16 @@ func TestPagesAreShortAndListedInTheIndex(t *testing.T) {
 	}
 }
 
+// The web page shows the manual, and a screen reader needs a heading for each column.
+func TestTableColumnsHaveHeadings(t *testing.T) {
+	unnamed := regexp.MustCompile(`(?m)^(.*\| *\|.*)\n\|[-:| ]+$`)
+	for _, path := range sources(t, ".md") {
+		if m := unnamed.FindStringSubmatch(read(t, path)); m != nil && strings.HasPrefix(path, docs+"/") {
+			t.Errorf("%s: a column of the table %q has no heading", path, m[1])
+		}
+	}
+}
+
 func TestLinksResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]+))?\)`)
 	punctuation := regexp.MustCompile(`[^a-z0-9 _-]`)

@@ -290,3 +290,27 @@ func TestNoStartJustBeforeLeaseEnds(t *testing.T) {
 		t.Errorf("%d starts with the next lease; want one", len(starts))
 	}
 }
+
+func TestSourceResumesAlthoughTheNextMoveHasBegun(t *testing.T) {
+	l := site(t).place("scada", "a").move("scada", "b").ready("scada")
+	l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: plan.Failed}})
+	b := newBench(t, l, "a")
+	b.step(s, GuestsObserved{Asked: s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+	b.lease(s)
+	b.step(s, StateChanged{State: l.move("scada", "b").state})
+	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Paused}}})
+	if len(find[ResumeSource](b.actions)) != 1 {
+		t.Errorf("actions = %+v; want a ResumeSource", b.actions)
+	}
+}
+
+// After a restart without a quorum, the cluster state can be older than the host's claim.
+func TestPlacementFollowsANewerClaim(t *testing.T) {
+	b := newBench(t, site(t).place("scada", "a"), "b")
+	b.step(s, StateChanged{State: b.state})
+	c := &b.agent.local.guests.edit("scada").claim
+	c.Site, c.Host, c.Epoch = b.state.Site.ID, "b", 2
+	if p := b.agent.Placement("scada"); p.Epoch != 2 || len(p.MayRun) != 1 || p.MayRun["b"] != 2 {
+		t.Errorf("Placement() = %+v; want only epoch 2 on host b", p)
+	}
+}

@@ -218,7 +218,8 @@ func cutOff(w *World, h *host) {
 	}
 }
 
-// These seeds have found bugs. Changing the simulator's random choices also changes what these seeds simulate.
+// These seeds have found bugs. Changing the simulator's random choices also changes what these seeds simulate, so
+// each bug of the product also needs a unit test.
 func TestRegressionSeeds(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		1295:  "the holder stalls just when the watchdog's timeout is raised",

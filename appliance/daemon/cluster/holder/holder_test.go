@@ -255,3 +255,18 @@ func TestAnotherDeviceNeedsAReboot(t *testing.T) {
 		t.Errorf("Renew() = %v; want an error that asks for a reboot", err)
 	}
 }
+
+// The device keeps its old timeout until the holder has read the new one.
+func TestStalledHolderIsNoticedWithinTheOldTimeout(t *testing.T) {
+	listener, err := net.Listen("unix", "") // it never accepts
+	must(t, err)
+	defer listener.Close()
+	conn, err := net.DialUnix("unix", nil, listener.Addr().(*net.UnixAddr))
+	must(t, err)
+	defer conn.Close()
+	defer time.AfterFunc(time.Minute, func() { conn.Close() }).Stop()
+	c := Client{holder: &connection{UnixConn: conn}, permit: agent.Permit{Timeout: 40 * time.Millisecond}}
+	if _, err := c.exchange(request{Permit: permit(0)}); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("exchange() = %v; want a timeout", err)
+	}
+}

@@ -89,11 +89,12 @@ func (b *Backend) missing(s replicated.State, site config.Site, g config.Guest) 
 // missingChecks holds the checks that have not returned yet, by guest.
 type missingChecks map[string]chan string
 
-// run returns the result of find for each guest. A call that hangs is not repeated until it has returned.
+// run returns the result of find for each guest, or nil if ctx ends. A call that hangs is not repeated until it has
+// returned.
 func (m missingChecks) run(
 	ctx context.Context, guests []config.Guest, find func(config.Guest) string,
 ) map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, missingTimeout)
+	limited, cancel := context.WithTimeout(ctx, missingTimeout)
 	defer cancel()
 	for _, g := range guests {
 		if m[g.Name] == nil {
@@ -104,7 +105,7 @@ func (m missingChecks) run(
 	}
 	results := map[string]string{}
 	for _, g := range guests {
-		timeout := ctx.Done()
+		timeout := limited.Done()
 		if len(m[g.Name]) > 0 {
 			timeout = nil // another guest's check may have used up the time
 		}
@@ -114,6 +115,9 @@ func (m missingChecks) run(
 		case <-timeout:
 			results[g.Name] = "the storage of its files does not respond (check the mounts there)"
 		}
+	}
+	if ctx.Err() != nil {
+		return nil
 	}
 	return results
 }

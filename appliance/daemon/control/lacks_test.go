@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -82,5 +83,15 @@ func TestAStartDoesNotLackVhost(t *testing.T) {
 	g := config.Guest{Ports: []config.Port{{Vhost: true}}}
 	if got := b.missing(s, config.Site{}, g); got != "" || !g.Ports[0].Vhost {
 		t.Errorf("missing() = %q with the ports %+v; want no lack, and an unchanged definition", got, g.Ports)
+	}
+}
+
+// The report would stand for as long as the server is off.
+func TestStoppingDaemonFindsNoLack(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	find := func(config.Guest) string { stop(); <-t.Context().Done(); return "" }
+	if got := (missingChecks{}).run(ctx, []config.Guest{{Name: "sound"}}, find); len(got) > 0 {
+		t.Errorf("run() = %q; want no result", got)
 	}
 }

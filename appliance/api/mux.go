@@ -140,6 +140,8 @@ type Session struct {
 	origin string
 	// revoked is the argument of Revocable, or nil.
 	revoked func() bool
+	// fixedRole is set by WithFixedRole.
+	fixedRole bool
 }
 
 // As returns a connection whose requests are authorised and logged as requests of c. The code that calls As must have
@@ -160,6 +162,13 @@ func (s Session) From(origin string) *Session {
 // caller's certificate.
 func (s Session) Revocable(revoked func() bool) *Session {
 	s.revoked = revoked
+	return &s
+}
+
+// WithFixedRole returns a copy of s whose caller keeps the role whatever happens to the account. It is for the steps
+// with which an authorised operation completes or undoes its work.
+func (s Session) WithFixedRole() *Session {
+	s.fixedRole = true
 	return &s
 }
 
@@ -236,6 +245,9 @@ func (s *Session) Reject(ctx context.Context, r *Route, err error) {
 
 // authorise returns the caller with the role that applies now, and a *Refusal if that role may not send the request.
 func (s *Session) authorise(r *Route, request []byte) (Caller, error) {
+	if s.fixedRole {
+		return s.caller, r.Authorise(s.caller, request)
+	}
 	by, err := s.mux.identify(s.caller)
 	if err != nil {
 		return by, err

@@ -12,7 +12,7 @@ type SetPower struct {
 	// GraceMs is how long the guest may take to shut itself down before it is killed; 0
 	// kills it at once.
 	GraceMs int `json:"grace_ms,omitempty"`
-	// RestoreHost is the server whose restore requests PowerOff, and will start the guest again.
+	// RestoreHost is the server whose restore requests PowerOff, or the PowerOn that follows it.
 	RestoreHost string `json:"restore_host,omitempty"`
 }
 
@@ -42,8 +42,9 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended",
 			c.Guest, m.To, m.ID)
 	}
-	if c.RestoreHost != "" && (c.To != PowerOff || !s.IsMember(c.RestoreHost)) {
-		return refuse(Malformed, "only a stop of guest %s can be for a restore, by a host of the site", c.Guest)
+	if c.RestoreHost != "" && (c.To == PowerRestart || !s.IsMember(c.RestoreHost)) {
+		return refuse(Malformed, "only a stop or a start of guest %s can be for a restore, by a host of the site",
+			c.Guest)
 	}
 	var kind EventKind
 	what := ""
@@ -52,8 +53,18 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		if g.WantRunning {
 			return nil
 		}
+		if g.RestoreHost != "" && c.RestoreHost == "" && len(g.MayRun) == 0 {
+			return refuse(Busy, "cannot start guest %s, because its restore on host %s has not finished: "+
+				"wait for it or repeat it; to start the guest on data that may be partly restored, "+
+				"run `bumpless guest stop %[1]s` first", c.Guest, g.RestoreHost)
+		}
 		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "start"
 		g.Disks.Faults = nil
+		if c.RestoreHost != "" && len(g.MayRun) > 0 {
+			// The instance has been asked to shut down. The gate must not rely on it, and its end is no crash.
+			g.StopUpTo, c.GraceMs, kind, what = g.Instance, g.GraceMs, EventRestartRequested, "restart"
+		}
+		c.RestoreHost = ""
 	case PowerOff:
 		if !g.WantRunning && g.GraceMs == c.GraceMs && g.RestoreHost == c.RestoreHost {
 			return nil

@@ -207,6 +207,8 @@ func (o *operation) readable(ctx context.Context, name string) (replicated.Guest
 		err = api.Refusef(replicated.NotFound, "%s", replicated.UnknownGuest(name).Text)
 	case moving:
 		err = api.Refusef(replicated.Moving, "guest %s is being moved: try again when the move has ended", name)
+	case g.RestoreHost != "":
+		err = api.Refusef(replicated.Busy, "the restore of guest %s has not finished: wait for it or repeat it", name)
 	case reason == "":
 	case !o.Force:
 		err = api.Refusef(replicated.PartnerDown, "cannot back up %s: %s; an ENGINEER may pass --force", name, reason)

@@ -18,6 +18,7 @@ import (
 	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/storage/backup"
 	"bumpless/appliance/vm/firmware"
+	haplan "bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -303,6 +304,10 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 			return api.Refusef(replicated.Stale, "guest %s has moved during the restore, so nothing was changed: "+
 				"repeat the command", g.Name)
 		}
+		if now.LocalDisk && len(now.MayRun) > 0 && !o.Off && state.Fit(g.host, now).Blocked(haplan.OutOfService) {
+			return api.Refusef(replicated.NotInService, "guest %s could not start after the restore, because host %s "+
+				"is out of service: move the guest, or run `bumpless host resume %[2]s`", g.Name, g.host)
+		}
 		if o.All && len(now.MayRun) > 0 && !o.Force {
 			return api.Refusef(replicated.MayStillRun, "guest %s is running, and a restore of the site would stop it: "+
 				"restore single guests, or pass --force", g.Name)
@@ -368,6 +373,10 @@ func (o *operation) stageAll(ctx context.Context, p *plan) (staged []*stagedFile
 	return staged, nil
 }
 
+// user returns the connection for the steps of a restore. A user's loss of the role cancels the restore, and must not
+// leave its guests off.
+func (o *operation) user() *api.Session { return o.mux.As(o.by).WithFixedRole() }
+
 // awaitsStart reports whether the guest is meant to run, or is off only because of an unfinished restore.
 func awaitsStart(g replicated.Guest) bool { return g.WantRunning || g.RestoreHost != "" }
 
@@ -413,7 +422,8 @@ func (o *operation) start(ctx context.Context, p *plan, selected func(savedGuest
 		if !selected(g) {
 			continue
 		}
-		if _, err := api.StartGuest.Call(ctx, o.mux.As(o.by), api.PowerRequest{Guest: g.Name}); err != nil {
+		r := api.PowerRequest{Guest: g.Name, RestoreHost: o.Self}
+		if _, err := api.StartGuest.Call(ctx, o.user(), r); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("start guest %s: %v", g.Name, err))
 		} else {
 			o.step("requested the start of guest %s", g.Name)
@@ -443,7 +453,7 @@ func (o *operation) stop(ctx context.Context, name string, temporary bool) error
 	// A cancelled request could take effect after the start that is meant to undo it.
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.CallTimeout)
 	defer cancel()
-	accepted, err := api.StopGuest.Call(stopping, o.mux.As(o.by), r)
+	accepted, err := api.StopGuest.Call(stopping, o.user(), r)
 	if err != nil {
 		return err
 	}
@@ -467,7 +477,7 @@ func (o *operation) restoreGuest(ctx context.Context, p *plan, g savedGuest) (er
 		err = o.adopt(ctx, g, p.backup.ID)
 	}
 	if err == nil && len(g.firmware) > 0 {
-		_, err = api.SetFirmware.Call(ctx, o.mux.As(o.by), api.FirmwareRequest{Guest: g.Name, Firmware: g.firmware})
+		_, err = api.SetFirmware.Call(ctx, o.user(), api.FirmwareRequest{Guest: g.Name, Firmware: g.firmware})
 	}
 	if err == nil {
 		o.step("guest %s is as it was at %s", g.Name, time.UnixMilli(g.info.AtMs).UTC().Format(time.RFC3339))
@@ -507,7 +517,7 @@ func (o *operation) revoke(ctx context.Context, p *plan, dryRun bool) error {
 		}
 		r := api.RevokeRequest{Serial: c.Serial, Name: c.Name, Reason: "backup " + p.backup.ID, DryRun: dryRun}
 		r.RetiredAtMs = c.RetiredAtMs
-		if _, err := api.Revoke.Call(ctx, o.mux.As(o.by), r); err != nil {
+		if _, err := api.Revoke.Call(ctx, o.user(), r); err != nil {
 			return err
 		}
 	}
@@ -572,7 +582,7 @@ func (o *operation) restoreConfiguration(ctx context.Context, p *plan) error {
 func (o *operation) configure(
 	ctx context.Context, p *plan, change func(now config.Site) config.Site, dryRun bool,
 ) (notes []string, _ error) {
-	user := o.mux.As(o.by)
+	user := o.user()
 	shown, err := api.GetConfig.Call(ctx, user, api.Nothing{})
 	if err != nil {
 		return nil, err
@@ -597,7 +607,7 @@ func (o *operation) restoreRest(ctx context.Context, p *plan) error {
 		if _, exists := o.Cluster.NewestState(ctx).Guests[g.Name]; exists {
 			continue
 		}
-		_, err := api.AddGuest.Call(ctx, o.mux.As(o.by), api.GuestRequest{Definition: string(g.YAML()), Off: true})
+		_, err := api.AddGuest.Call(ctx, o.user(), api.GuestRequest{Definition: string(g.YAML()), Off: true})
 		if errors.As(err, new(*api.Refusal)) {
 			o.step("guest %s has no data in the backup, and is left out: %v", g.Name, err)
 		} else if err != nil {

@@ -77,8 +77,8 @@ func AdviceFor(f Facts) Advice {
 		line := HostAdvice{Host: h.Name, Service: h.Service, Sleep: h.Sleep, Health: h.Health.State,
 			Findings: h.Health.Findings, Temperature: h.Temperature(), Guests: h.guests,
 			BusyPercent: int(100*h.busy(Load{}) + 0.5), MemoryPercent: int(100*h.memoryShare(0) + 0.5)}
-		if line.Health == "" {
-			line.Health = Unknown
+		if line.Health == "" || !h.Contact { // the last report of a lost host is outdated
+			line.Health, line.Findings = Unknown, nil
 		}
 		a.Hosts = append(a.Hosts, line)
 		a.Stay = append(a.Stay, s.staysOn(h)...)

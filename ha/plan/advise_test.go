@@ -17,6 +17,10 @@ func TestAdviceLines(t *testing.T) {
 host a: ok; 2 guests using 50 % of the guest memory
 host b: ok; 1 guest using 25 % of the guest memory
 no guest needs to move now`},
+		{"a host is out of contact", two(func(f *Facts) { f.host("b").Contact = false }), `
+host a: ok; 2 guests using 50 % of the guest memory
+host b: health unknown; 1 guest using 25 % of the guest memory
+no guest needs to move now`},
 		{"a host fails", two(sick("a", "nvme", Failing), keepApart, func(f *Facts) {
 			f.guest("scada").Cost = MoveCost{PauseMs: 142, MiB: 49, Moves: 3}
 		}), `
@@ -61,6 +65,14 @@ guest scada stays on host a: a budget of 9000 ms is too long`},
 		if b, err := json.Marshal(a); err != nil || strings.Contains(string(b), ":null") {
 			t.Errorf("%s: as JSON it is %s, %v; want lists, never null", tt.name, b, err)
 		}
+	}
+}
+
+// A witness holds no lease, so the lack of one does not mean that it is unreachable.
+func TestAWitnessIsRuledOutOnlyByItsRole(t *testing.T) {
+	f := two(func(f *Facts) { f.host("w").Contact = false })
+	if got := Choose(f, *f.guest("scada")).Against("w"); len(got) != 1 || got[0].Text != "a witness runs no guests" {
+		t.Errorf("Against(w) = %v; want only that a witness runs no guests", got)
 	}
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -40,5 +41,6 @@ type connectionError struct{ cause error }
 func (e connectionError) Unwrap() error { return e.cause }
 func (e connectionError) Error() string {
 	const closed = "the connection was closed"
-	return PlainText(strings.NewReplacer("\n", "; ", "unexpected EOF", closed, "EOF", closed).Replace(e.cause.Error()))
+	text := PlainText(strings.NewReplacer("unexpected EOF", closed, "EOF", closed).Replace(e.cause.Error()))
+	return strings.Join(slices.Compact(strings.Split(text, "\n")), "; ") // both LANs often fail in the same way
 }

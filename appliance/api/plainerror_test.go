@@ -25,6 +25,7 @@ func TestErrorText(t *testing.T) {
 
 		"10.0.0.2:7: no answer in time; the connection was closed": ConnectionError(
 			errors.Join(dial(os.ErrDeadlineExceeded), io.EOF)),
+		"no answer in time": ConnectionError(errors.Join(context.DeadlineExceeded, os.ErrDeadlineExceeded)),
 	} {
 		if got := ErrorText(err); got != want {
 			t.Errorf("ErrorText(%q) = %q; want %q", err, got, want)

@@ -103,7 +103,7 @@ func (s *step) watchHost(host string) {
 		if instances := s.provedBy(replicated.DelayElapsed, host); len(instances) > 0 {
 			s.declareGone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances,
 				Detail: fmt.Sprintf("the host has been out of contact for %v; the failover delay is %v",
-					sinceGrant.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
+					sinceGrant.Round(time.Millisecond), s.TimingBound().FailoverDelay().Round(time.Millisecond))})
 			return
 		}
 	}

@@ -127,6 +127,7 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 		{"host drain host-a --reason —dry-run", isFlag},
 		{"guest move main1 host-b --reason --dry-run", isFlag},
 		{"host resume host-a --reason --dry-run", isFlag},
+		{"alarm test --for 2d", `"--for" flag: want a duration such as 90s, 30m or 48h;`},
 		{"history --after --follow", "want a whole number of 0 or more"},
 		{"host drain host-a --dry-run --dry-run=false", `"--dry-run" flag: the flag is already set to true`},
 		{"host drain host-a --reason fans --reason disk", `"--reason" flag: the flag is already set to fans`},

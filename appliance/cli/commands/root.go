@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -165,6 +166,9 @@ func (g *guarded) Set(text string) error {
 	if err := g.Value.Set(text); err != nil {
 		if strings.HasPrefix(g.Type(), "stringTo") {
 			return fmt.Errorf("want %s", g.form)
+		}
+		if g.Type() == "duration" {
+			return errors.New("want a duration such as 90s, 30m or 48h")
 		}
 		return err
 	}

@@ -29,6 +29,8 @@ type Follower struct {
 	began   time.Time
 	phase   map[string]string // last printed phase of each move
 	copying map[string]string // short progress of each guest that is being copied
+	// transfers has the time of the first report of each unfinished transfer, by its text and host.
+	transfers map[string]time.Time
 
 	operation api.Operation // as last reported
 	final     api.Progress
@@ -39,12 +41,13 @@ type Follower struct {
 // NewFollower returns a Follower that prints to s.
 func NewFollower(s *Screen, json bool) *Follower {
 	return &Follower{
-		screen:  s,
-		json:    json,
-		began:   s.Now(),
-		phase:   map[string]string{},
-		copying: map[string]string{},
-		result:  Result{Moves: []Moved{}},
+		screen:    s,
+		json:      json,
+		began:     s.Now(),
+		phase:     map[string]string{},
+		copying:   map[string]string{},
+		transfers: map[string]time.Time{},
+		result:    Result{Moves: []Moved{}},
 	}
 }
 
@@ -76,8 +79,8 @@ func (f *Follower) show(p api.Progress) {
 	switch {
 	case p.Phase == api.PhaseWait:
 		f.screen.Live(p.Phase, at, "waiting: "+p.Text)
-	case p.Total > 0: // the step's last line has its own key, so that the limit of the rate does not drop it
-		f.screen.Live(fmt.Sprint(p.Text, p.Host, p.Bytes == p.Total), at, p.Describe())
+	case p.Total > 0:
+		f.showTransfer(p, at)
 	case p.Text != "":
 		f.screen.Printf("%s%s\n", at, p.Describe())
 	case p.Standby != nil && p.Standby.State == api.StandbyCopying:
@@ -85,7 +88,9 @@ func (f *Follower) show(p api.Progress) {
 	case p.Standby != nil:
 		f.screen.Printf("%s%s: standby: %v\n", at, p.Guest, p.Standby)
 	case p.Move == "":
-		if p.Final && f.operation.State == api.OperationSucceeded {
+		// A command that creates disks goes on to add their guest, so it is not done yet.
+		isStep := f.operation.Kind == api.CreateDisks.Operation && f.screen.Command != "operation"
+		if p.Final && f.operation.State == api.OperationSucceeded && !isStep {
 			f.screen.Printf("%s%s: done\n", at, f.operation.Title())
 		}
 	case p.Outcome != "":
@@ -100,6 +105,20 @@ func (f *Follower) show(p api.Progress) {
 	case f.phase[p.Move] != p.Phase:
 		f.screen.Printf("%s%s: %s\n", at, p.Guest, f.phaseText(p))
 		f.phase[p.Move] = p.Phase
+	}
+}
+
+// showTransfer shows how many bytes of a transfer are done. During its first plainInterval, it shows only the end.
+func (f *Follower) showTransfer(p api.Progress, at string) {
+	key, now := p.Text+"@"+p.Host, f.screen.Now()
+	switch began, known := f.transfers[key]; {
+	case p.Bytes == p.Total:
+		delete(f.transfers, key)
+		f.screen.Live(key+"/end", at, p.Describe()) // with its own key, the limit of the rate does not drop the line
+	case !known:
+		f.transfers[key] = now
+	case now.Sub(began) >= plainInterval:
+		f.screen.Live(key, at, p.Describe())
 	}
 }
 

@@ -136,7 +136,7 @@ func (m Moved) figures() []string {
 func (m Moved) firstFrameText() string {
 	switch {
 	case m.FirstFrame.Received:
-		return fmt.Sprintf("first frame on the station bus %d ms after COMMIT", m.FirstFrame.AfterMs)
+		return fmt.Sprintf("first frame on the station bus %d ms after the handover", m.FirstFrame.AfterMs)
 	case m.FirstFrame.IdleBefore:
 		return "silent on the station bus, as before the move"
 	}

@@ -59,3 +59,20 @@ func TestFollowerRepeatsNoLine(t *testing.T) {
 		t.Errorf("three steps have printed %d lines:\n%s", n, &out)
 	}
 }
+
+func TestAShortTransferPrintsOnlyItsEnd(t *testing.T) {
+	var out strings.Builder
+	now := time.Unix(1e9, 0)
+	f := NewFollower(&Screen{Out: &out, Command: "guest", Now: func() time.Time { return now }}, false)
+	created := api.Operation{Kind: api.CreateDisks.Operation, State: api.OperationSucceeded}
+	for range 2 { // guests
+		for _, bytes := range []int64{0, 1e6, 2e6} {
+			now = now.Add(400 * time.Millisecond)
+			f.Update(api.Progress{Text: "send", Bytes: bytes, Total: 2e6})
+		}
+		f.Update(api.Progress{Final: true, Operation: &created})
+	}
+	if want := "    1.2 s  send: 2.0 MB of 2.0 MB\n"; out.String() != want {
+		t.Errorf("the output is %q; want %q", &out, want)
+	}
+}

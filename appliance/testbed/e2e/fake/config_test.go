@@ -196,7 +196,8 @@ func TestE2EDaemonStartsAloneWithBrokenHostFile(t *testing.T) {
 func TestE2EConfigApplyChangesAnAddedGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests[0].Group = "bay-1" })
 	c.awaitFrame(hostA, 1)
-	c.expect("prot2", hostA, "guest", "add", c.file("prot2.yaml", definitionOf(2)))
+	c.expect("prot2 is part of the site, and is started\n  host-a and host-b can run it\n", hostA,
+		"guest", "add", c.file("prot2.yaml", definitionOf(2)))
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
 	c.changeSiteFile(func(text string) string {
 		return text + "  - " + strings.ReplaceAll(definitionOf(2), "\n", "\n    ") + "redundancy_group: bay-1\n"

@@ -64,7 +64,11 @@ func echo(ctx context.Context, from, to string, sizes []int, rounds int) ([]int,
 	defer conn.Close()
 	id := 1 + rand.IntN(0xffff)
 	sent := make(chan error, 1)
-	go func() { sent <- p.send(conn, target, id, sizes, rounds) }()
+	go func() {
+		err := p.send(conn, target, id, sizes, rounds)
+		// The time counts from the last request, which a busy host sends late.
+		sent <- errors.Join(err, conn.SetReadDeadline(time.Now().Add(echoTimeout)))
+	}()
 	answered, err := p.receive(conn, target, id, len(sizes), rounds)
 	return answered, errors.Join(err, <-sent)
 }
@@ -103,12 +107,9 @@ func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, 
 	return nil
 }
 
-// receive returns the number of replies for each size. It ignores duplicate replies.
+// receive returns the number of replies for each size until the deadline of conn. It ignores duplicate replies.
 func (p protocol) receive(conn net.PacketConn, from netip.Addr, id, sizes, rounds int) ([]int, error) {
 	answered, seen := make([]int, sizes), map[int]bool{}
-	if err := conn.SetReadDeadline(time.Now().Add(time.Duration(rounds)*echoInterval + echoTimeout)); err != nil {
-		return nil, err
-	}
 	packet := make([]byte, 1<<16)
 	for len(seen) < sizes*rounds {
 		n, peer, err := conn.ReadFrom(packet)

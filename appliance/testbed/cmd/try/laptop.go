@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -161,6 +162,10 @@ func runAsLaptop(args []string) error {
 	}
 	argv = append(argv, "--")
 	outside := strings.NewReplacer(in.Dir, proc+"/root"+in.Dir)
+	isHost := func(arg string) bool { return arg == "--host" || strings.HasPrefix(arg, "--host=") }
+	if i := slices.Index(in.Args, "--host"); i >= 0 && slices.ContainsFunc(args, isHost) {
+		in.Args = slices.Delete(in.Args, i, i+2)
+	}
 	for _, arg := range in.Args {
 		argv = append(argv, outside.Replace(arg))
 	}

@@ -149,7 +149,7 @@ var hostRules = []rule{
 			Overridable: true,
 		}
 	}},
-	{"no-contact", func(p pair) bool { return p.h.Server && !p.h.Contact }, func(pair) Reason {
+	{"no-contact", func(p pair) bool { return !p.h.Contact }, func(pair) Reason {
 		return Reason{Text: "unreachable", Help: "see `bumpless status`"}
 	}},
 	{"unhealthy", func(p pair) bool { return p.runs() && p.h.Health.State == Failing }, func(p pair) Reason {

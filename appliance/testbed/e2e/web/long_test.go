@@ -115,7 +115,7 @@ func TestE2ELongAnEngineerApprovesADrillAndBacksUp(t *testing.T) {
 
 	b.open("/backups")
 	b.press("Back up now…")
-	b.press("Back up the site")
+	b.press("Write the backup")
 	b.await("Finished.")
 	b.press("Go back")
 	b.press("Verify")

@@ -13,12 +13,12 @@ import (
 )
 
 // busyGuests returns n protection guests that ShowOwnLoads reports as busy. Their real work is small: guests that
-// together need more CPU time than the machine has fall behind their samples, and cannot be moved within a budget.
+// together need more CPU time than the machine has cannot be moved within a budget.
 func busyGuests(n int) (list []GuestOptions) {
 	for i := range n {
 		s := protection.Defaults()
-		s.GocbRef, s.GooseAPPID, s.SvRatePerS = FakeRef(i+1), uint16(0x1001+i), 1000
-		s.GoosePeriod = 50 * time.Millisecond
+		s.GocbRef, s.GooseAPPID, s.SvID = FakeRef(i+1), uint16(0x1001+i), ""
+		s.GoosePeriod, s.VerifyPassMs = 50*time.Millisecond, 5000
 		list = append(list, GuestOptions{
 			Name:      fmt.Sprintf("prot%d", i+1),
 			MemoryMiB: 160,
@@ -50,6 +50,7 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 				MarginMs:        100,
 				ResumeLatencyMs: ResumeLatencyMs,
 				Guests:          busyGuests(c.guests),
+				NoSampledValues: true,
 				EditSite: func(site string) string {
 					if situation == "relieve" {
 						site = strings.ReplaceAll(site, "    budget_ms:", "    preferred_host: host-a\n    budget_ms:")
@@ -58,6 +59,7 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 						"{restore: off, consolidate: off, sustained_load_s: 10, "+c.modes+"}", 1)
 				},
 			})
+			awaitBoot(t, site)
 			defer site.ShowOwnLoads(c.cpus)()
 			if situation == "spread" { // spreading never moves a guest away from its preferred host
 				emptyHost(t, site, hostB)
@@ -67,16 +69,17 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 	}
 }
 
+// awaitBoot waits until all guests publish. A guest that boots changes too much memory for a move.
+func awaitBoot(t *testing.T, c *Cluster) {
+	for _, g := range c.Options().Guests {
+		_, err := c.Observer.Wait(g.Settings.GocbRef, 2*time.Minute, func(Sighting) bool { return true })
+		must(t, err)
+	}
+}
+
 // emptyHost drains and resumes a host, so that all guests end up on the other server.
 func emptyHost(t *testing.T, c *Cluster, host string) {
-	_, err := c.Wait(time.Minute, "all guests to run", func(s api.Status) bool {
-		return len(s.Guests) == 5 && !slices.ContainsFunc(s.Guests, func(g api.Guest) bool {
-			return len(g.MayRun) != 1
-		})
-	})
-	must(t, err)
-	time.Sleep(5 * time.Second) // let the guests boot
-	_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: host})
+	_, err := api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: host})
 	must(t, err)
 	_, err = c.Wait(2*time.Minute, "an empty host", func(s api.Status) bool {
 		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {

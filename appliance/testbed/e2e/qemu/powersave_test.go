@@ -24,12 +24,14 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 		MarginMs:        100,
 		ResumeLatencyMs: ResumeLatencyMs,
 		Guests:          busyGuests(3),
+		NoSampledValues: true,
 		Fences:          true,
 		EditSite: func(site string) string {
 			return strings.Replace(site, "{restore: off}",
 				"{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
 		},
 	})
+	awaitBoot(t, c)
 	idle := c.ShowOwnLoads(16)
 	defer idle()
 	began := time.Now()

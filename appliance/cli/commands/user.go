@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,14 @@ func (v *Runner) listUsersCommand() *cobra.Command {
 			if !v.may(api.ListSessions.Effect) { // a denied request would be a security event
 				return nil
 			}
-			return shows(api.ListSessions, "sessions", output.PrintSessions).send(c.Context(), v)
+			err := shows(api.ListSessions, "sessions", output.PrintSessions).send(c.Context(), v)
+			if refusal, ok := errors.AsType[*api.Refusal](err); ok && refusal.Code == "wrong-host" {
+				if !v.JSON {
+					v.Screen.Printf("the sessions are unknown: %s\n", refusal.Text)
+				}
+				return nil
+			}
+			return err
 		},
 	}
 }

@@ -77,6 +77,17 @@ func (o operationPage) with(p api.Progress) operationPage {
 	return o
 }
 
+// Back returns the path of the page to which the user returns when the operation has ended.
+func (o operationPage) Back() string {
+	switch o.Kind {
+	case api.CreateBackup.Operation, api.VerifyBackup.Operation, api.DeleteBackup.Operation, api.Restore.Operation:
+		return "/backups"
+	case api.DrillRequest{}.Endpoint().Operation:
+		return "/drills"
+	}
+	return "/operations"
+}
+
 // loadOperation takes the state from the list until the final line has arrived, because a silent watch proves nothing.
 func loadOperation(r *request) (any, error) {
 	o, _ := r.followed.(operationPage) // empty until the first line has arrived

@@ -82,7 +82,7 @@ func (o operationPage) Back() string {
 	switch o.Kind {
 	case api.CreateBackup.Operation, api.VerifyBackup.Operation, api.DeleteBackup.Operation, api.Restore.Operation:
 		return "/backups"
-	case api.DrillRequest{}.Endpoint().Operation:
+	case api.RunDrill.Operation:
 		return "/drills"
 	}
 	return "/operations"

@@ -20,7 +20,8 @@ var debian = repo.Root() + "/out/cache/debian-3.img"
 
 const (
 	prompt   = emulator.DebianPrompt
-	patience = 8 * time.Minute // long enough for an emulated machine on busy cores
+	failed   = "COMMAND-FAILED" // the shell prints it after a command that fails
+	patience = 8 * time.Minute  // long enough for an emulated machine on busy cores
 )
 
 var (
@@ -80,8 +81,8 @@ func load(t *testing.T, m *emulator.Machine, kind string) (guests, others int) {
 func command(t *testing.T, m *emulator.Machine, line string) string {
 	t.Helper()
 	output, err := m.Command(prompt, line, patience)
-	if err != nil {
-		t.Fatalf("%s: %v", line, err)
+	if err != nil || strings.Contains(output, failed) {
+		t.Fatalf("%s: %q, %v", line, output, err)
 	}
 	return output
 }
@@ -119,11 +120,11 @@ func startDebian(t *testing.T) *emulator.Machine {
 	if _, err := m.Expect(prompt, patience); err != nil {
 		t.Fatal(err)
 	}
-	const sector = 512
-	for _, line := range []string{"tar xf /dev/vdb -C /",
-		"systemctl daemon-reload", "udevadm control --reload && udevadm trigger --settle /dev/vda",
-		fmt.Sprintf("addpart /dev/vda 3 %d %d", image.Size()/sector,
-			swap/sector), "mkswap /dev/vda3 && swapon /dev/vda3"} {
+	for _, line := range []string{
+		"trap 'echo " + failed + "' ERR", "tar xf /dev/vdb -C /", "systemctl daemon-reload",
+		"udevadm control --reload", "udevadm trigger --settle /dev/vda",
+		fmt.Sprintf("sh guests.sh partition %d %d", image.Size(), swap), "mkswap /dev/vda3", "swapon /dev/vda3",
+	} {
 		command(t, m, line)
 	}
 	return m

@@ -42,4 +42,10 @@ memory() {
 	rm /run/filled /run/taken
 }
 
-"$1"
+# partition START LENGTH adds /dev/vda3, in bytes, with the ioctl BLKPG. A minimal Debian 13 has no addpart.
+partition() {
+	perl -e 'open D, "/dev/vda" or die $!; $p = pack "q q i x132", @ARGV, 3;
+		$request = pack "i i i x4 P", 1, 0, length $p, $p; ioctl D, 0x1269, $request or die $!' "$@"
+}
+
+"$@"

@@ -77,8 +77,8 @@ func TestE2EGuestLifecycleThroughTheAPI(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	add := api.GuestRequest{Definition: definitionOf(2), File: "prot2.yaml"}
-	if a := c.addGuest(add); len(a.Plan) != 2 {
-		t.Errorf("the answer to add = %+v; want a line for each server", a)
+	if a := c.addGuest(add); !slices.Equal(a.Plan, []string{"host-a and host-b can run it"}) {
+		t.Errorf("the answer to add = %+v; want both servers named", a)
 	}
 	first := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
 	c.awaitFrame(first.Owner, 2)

@@ -281,13 +281,27 @@ func (c capture) checkLimit(l evidence.Limit, r evidence.Record) error {
 	value := float64(within(reports, p).MaxInstances())
 	err := inRange("the value", *l.Measured, value, value)
 	if l.Metric != evidence.Instances {
-		blackout := max(0, gapsEnding(reports, p).length()-c.interval)
+		blackout := max(0, c.silenceEnding(l.Guest, p).length()-c.interval)
 		value, err = milliseconds(blackout), c.checkBlackout(l, blackout)
 	}
 	if err == nil && passed && !l.NoMax && value > l.Max {
 		return fmt.Errorf("the listener measured %.1f and the limit is %v, but the verdict is passed", value, l.Max)
 	}
 	return err
+}
+
+// silenceEnding returns the longest gap between the guest's reports that ends in p. A guest that boots starts its
+// supervised stream and its reports independently, so the first frame of either ends the gap.
+func (c capture) silenceEnding(guest string, p period) period {
+	reports := c.reports[guest]
+	gap := gapsEnding(reports, p)
+	if i := firstFrom(reports, gap.to); i > 0 && reports[i-1].Report.BootID != reports[i].Report.BootID {
+		frames, _ := c.supervised(guest)
+		if first := c.gapAt(frames, gap.from.Add(gap.length()/2)).to; first.Before(gap.to) {
+			gap.to = first
+		}
+	}
+	return gap
 }
 
 // checkBlackout compares the value and the bounds of a measured blackout or delay with the listener's blackout.

@@ -8,7 +8,7 @@ import (
 
 func TestMain(m *testing.M) {
 	e2e.Suite{
-		PerCPU:      4,
+		PerCPU:      3, // more only saturate the CPUs
 		ExactPerCPU: 2, // these sites mostly wait
 		Programs:    []string{e2e.Bumpless, e2e.FakeQEMU},
 		Longest: []string{

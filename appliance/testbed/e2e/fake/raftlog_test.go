@@ -107,7 +107,8 @@ func TestE2ERaftDiskFailureStopsNoGuest(t *testing.T) {
 			return err
 		}
 	})
-	c.awaitFrame(hostA, 1)
+	// The small disks make both servers degraded. The guest starts on host-b if host-a reports that first.
+	c.awaitFrame(c.waitFor("has a server", "prot1", func(g api.Guest) bool { return g.Owner != "" }).Owner, 1)
 	leader := c.status(hostA, "to know a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
 	from := time.Now()
 
